@@ -156,7 +156,7 @@ func describeBackup(m *logpb.BackupManifest, size int64) (Backup, error) {
 }
 
 func savedConfig(k *logpb.BackupKeyspace) (KeyspaceConfig, error) {
-	cfg := KeyspaceConfig{Name: k.GetName(), Groups: k.GetGroups(), Replicas: k.GetReplicas(), LeaderZone: k.GetLeaderZone()}
+	cfg := KeyspaceConfig{Name: k.GetName(), Groups: k.GetGroups(), Replicas: k.GetReplicas(), LeaderZone: k.GetLeaderZone(), Quota: k.GetQuotaBytes()}
 	var errs [4]error
 	if cfg.Mode, errs[0] = store.ParseMode(k.GetMode()); cfg.Mode == store.AP {
 		cfg.Policy, errs[1] = store.ParsePolicy(k.GetConflict())

@@ -62,6 +62,7 @@ type RestoredKeyspace struct {
 	Saved            SavedKeyspace
 	Groups, Replicas uint32 // in this cluster; zero with Earlier
 	LeaderZone       string // as saved; "" if this cluster lacks the zone or cluster version 5, and with Earlier
+	Quota            uint64 // as saved; 0 below cluster version 5, and with Earlier
 	Earlier          bool   // an earlier restore of the backup has completed it, and this one has not changed it
 	Clamped          uint64 // counters beyond 64 bits, which got the nearest value within
 }
@@ -187,12 +188,15 @@ func (r *backupRestorer) restoreKeyspace(ctx context.Context, k *logpb.BackupKey
 	if t := r.c.router.Topology(); !t.Version.Allows(clusterversion.LeaderZone) || !slices.Contains(t.Zones(), cfg.LeaderZone) {
 		cfg.LeaderZone = ""
 	}
+	if !r.c.router.Topology().Version.Allows(clusterversion.Quotas) {
+		cfg.Quota = 0
+	}
 	for attempt, before := 1, r.meter.Done; ; attempt++ {
 		r.meter.Done = before
 		clamped, err := r.stageAndPublish(ctx, k, cfg)
 		if err == nil {
 			r.done.Keyspaces = append(r.done.Keyspaces, RestoredKeyspace{
-				Saved: saved, Groups: cfg.Groups, Replicas: cfg.Replicas, LeaderZone: cfg.LeaderZone, Clamped: clamped,
+				Saved: saved, Groups: cfg.Groups, Replicas: cfg.Replicas, LeaderZone: cfg.LeaderZone, Quota: cfg.Quota, Clamped: clamped,
 			})
 		}
 		if !errors.Is(err, errPartlyFilled) || attempt == stagingAttempts || ctx.Err() != nil {

@@ -26,10 +26,11 @@ type KeyspaceConfig struct {
 	W          store.W          // ap: WLocal if zero
 	Durability store.Durability // ap: Fsync if zero
 	LeaderZone string           // cp: see Client.SetLeaderZone
+	Quota      uint64           // in bytes; none if zero: see Client.SetQuota
 }
 
 func (k KeyspaceConfig) request() *kvpb.CreateKeyspaceRequest {
-	r := &kvpb.CreateKeyspaceRequest{Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: k.Replicas, LeaderZone: k.LeaderZone}
+	r := &kvpb.CreateKeyspaceRequest{Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: k.Replicas, LeaderZone: k.LeaderZone, QuotaBytes: k.Quota}
 	if k.Policy != 0 {
 		r.Conflict = k.Policy.String()
 	}
@@ -45,7 +46,7 @@ func (k KeyspaceConfig) request() *kvpb.CreateKeyspaceRequest {
 func configOf(k shard.Keyspace) KeyspaceConfig {
 	return KeyspaceConfig{
 		Name: k.Name, Mode: k.Mode, Groups: k.Groups, Replicas: uint32(len(k.Members(0))),
-		Policy: k.Policy, W: k.W, Durability: k.Durability, LeaderZone: k.LeaderZone,
+		Policy: k.Policy, W: k.W, Durability: k.Durability, LeaderZone: k.LeaderZone, Quota: k.Quota,
 	}
 }
 
@@ -64,7 +65,12 @@ func (c *Client) CreateKeyspace(ctx context.Context, cfg KeyspaceConfig) (*Keysp
 	ctx, cancel := limited(ctx, 0, keyspaceTimeout)
 	defer cancel()
 	if cfg.LeaderZone != "" {
-		if err := c.checkLeaderZones(ctx, "create", cfg.Name); err != nil {
+		if err := c.checkFeature(ctx, clusterversion.LeaderZone, "create", cfg.Name); err != nil {
+			return nil, err
+		}
+	}
+	if cfg.Quota != 0 {
+		if err := c.checkFeature(ctx, clusterversion.Quotas, "create", cfg.Name); err != nil {
 			return nil, err
 		}
 	}
@@ -135,29 +141,45 @@ func (c *Client) AlterKeyspace(ctx context.Context, name string, replicas uint32
 //
 // The error is Invalid if no node is in the zone, and Unsupported for an ap keyspace or below cluster version 5.
 func (c *Client) SetLeaderZone(ctx context.Context, name, zone string) error {
+	r := &kvpb.AlterKeyspaceRequest{Name: name, LeaderZone: &zone}
+	return c.alterSetting(ctx, clusterversion.LeaderZone, r, func(k shard.Keyspace) bool { return k.LeaderZone == zone })
+}
+
+// SetQuota sets a soft limit on the bytes of the keys and values in a keyspace, counted once for all replicas. 0
+// removes it. While the keyspace is at or above its quota, puts, increments and transactions that contain one fail
+// with QuotaExceeded and the reason store.KeyspaceFull. Reads and deletes continue.
+//
+// Without a deadline it takes a minute at most. The error is Unsupported below cluster version 5.
+func (c *Client) SetQuota(ctx context.Context, name string, bytes uint64) error {
+	r := &kvpb.AlterKeyspaceRequest{Name: name, QuotaBytes: &bytes}
+	return c.alterSetting(ctx, clusterversion.Quotas, r, func(k shard.Keyspace) bool { return k.Quota == bytes })
+}
+
+// alterSetting sends a request that needs a feature, and waits until the client knows the changed keyspace.
+func (c *Client) alterSetting(ctx context.Context, f clusterversion.Feature, r *kvpb.AlterKeyspaceRequest, changed func(shard.Keyspace) bool) error {
+	name := r.GetName()
 	ctx, cancel := limited(ctx, 0, keyspaceTimeout)
 	defer cancel()
-	if err := c.checkLeaderZones(ctx, "alter", name); err != nil {
+	if err := c.checkFeature(ctx, f, "alter", name); err != nil {
 		return err
 	}
-	r := &kvpb.AlterKeyspaceRequest{Name: name, LeaderZone: &zone}
 	node, err := c.changeCatalog(ctx, "alter", name, kvpb.Admin_AlterKeyspace_FullMethodName, r, new(kvpb.AlterKeyspaceResponse))
 	if err == nil {
 		c.learnChange(ctx, node, func(t shard.Topology) bool {
 			k, _ := t.Keyspace(name)
-			return k.LeaderZone == zone
+			return changed(k)
 		})
 	}
 	return err
 }
 
-// checkLeaderZones returns Unsupported if the cluster may have nodes that would ignore a leader zone in a request.
-func (c *Client) checkLeaderZones(ctx context.Context, op, keyspace string) error {
+// checkFeature returns Unsupported if the cluster may have nodes that would ignore the feature in a request.
+func (c *Client) checkFeature(ctx context.Context, f clusterversion.Feature, op, keyspace string) error {
 	t, err := c.Topology(ctx)
-	if err != nil || t.Version.Allows(clusterversion.LeaderZone) {
+	if err != nil || t.Version.Allows(f) {
 		return err
 	}
-	return clusterversion.LeaderZone.Refusal().WithCall(op, keyspace, store.GroupID{}, "")
+	return f.Refusal().WithCall(op, keyspace, store.GroupID{}, "")
 }
 
 // DeleteKeyspace deletes a keyspace and everything in it. If there is none, the error is

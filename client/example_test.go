@@ -94,6 +94,7 @@ func ExampleClient_CreateKeyspace() {
 	check(err)
 	check(c.AlterKeyspace(ctx, "invoices", 2))
 	check(c.SetLeaderZone(ctx, "invoices", "")) // no preference; or the --zone of some nodes
+	check(c.SetQuota(ctx, "invoices", 10<<30))
 
 	keyspaces, err := c.Keyspaces(ctx)
 	check(err)

@@ -87,6 +87,7 @@ const (
 	Overflow          Reason = "Overflow"          // Invalid: the sum of an increment has more than 64 bits
 	TooManyDeps       Reason = "TooManyDeps"       // TooLarge: the group has no room for the dependencies of a write
 	CountUnfinished   Reason = "CountUnfinished"   // Unavailable: a node began to count, and ran out of time
+	KeyspaceFull      Reason = "KeyspaceFull"      // QuotaExceeded: the keyspace has reached its quota
 	RemovalUnfinished Reason = "RemovalUnfinished" // Unknown: the removal of a node has begun, and goes on
 )
 

@@ -71,6 +71,13 @@ func RecoverGroups(keyspace string) Advice {
 		Kvctl("keyspace", "recover", keyspace, "--empty", "--yes").IfGone())
 }
 
+// RaiseQuota advises to delete keys, or to give a keyspace of so many bytes a quota of about twice that.
+func RaiseQuota(keyspace string, bytes uint64) Advice {
+	const mib = 1 << 20
+	quota := format.Size(max(2*bytes/mib, 2) * mib)
+	return Format("delete keys, or %v", Kvctl("keyspace", "alter", keyspace, "--quota", quota.String()))
+}
+
 // Restart advises to restart nodes that kvctl has started.
 func Restart(nodes ...string) Advice {
 	return BringBack(nodes...).As("kvctl node restart " + strings.Join(nodes, " "))

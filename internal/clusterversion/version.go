@@ -39,6 +39,8 @@ const (
 	CompactActors
 	Signatures
 	ManyGroupDeps
+	Quotas
+	StoredSizes
 	LeaderZone
 )
 
@@ -64,6 +66,8 @@ var table = [...]struct {
 	CompactActors:    {5, "compacting counters, and version vectors while a member is away"},
 	Signatures:       {5, "signing the revisions in session tokens"},
 	ManyGroupDeps:    {5, "dependencies of a cp group in more than 31 groups"},
+	Quotas:           {5, "a quota for a keyspace"},
+	StoredSizes:      {5, "storing the size of each replica"},
 	LeaderZone:       {5, "a preferred zone for the leaders of a keyspace"},
 }
 

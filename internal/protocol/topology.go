@@ -40,6 +40,7 @@ func ToKeyspace(k shard.Keyspace) *kvpb.Keyspace {
 		W:          orDefault(k.W),
 		Durability: orDefault(k.Durability),
 		LeaderZone: k.LeaderZone,
+		QuotaBytes: k.Quota,
 	}
 	for s := range uint32(len(k.Placement)) {
 		out.Placement = append(out.Placement, &kvpb.Group{Shard: s, Members: k.Listed(s)})
@@ -54,7 +55,7 @@ func FromKeyspace(k *kvpb.Keyspace) (shard.Keyspace, error) {
 	if err != nil {
 		return shard.Keyspace{}, err
 	}
-	out := shard.Keyspace{ID: k.GetId(), Name: k.GetName(), Mode: mode, Groups: k.GetGroups(), LeaderZone: k.GetLeaderZone()}
+	out := shard.Keyspace{ID: k.GetId(), Name: k.GetName(), Mode: mode, Groups: k.GetGroups(), LeaderZone: k.GetLeaderZone(), Quota: k.GetQuotaBytes()}
 	if mode == store.AP {
 		if err := fromAP(k, &out); err != nil {
 			return shard.Keyspace{}, err
@@ -127,6 +128,9 @@ func TopologyDigest(t shard.Topology) uint64 {
 		}
 		if k.LeaderZone != "" { // otherwise the digest is that of earlier releases
 			add(0, k.LeaderZone)
+		}
+		if k.Quota != 0 {
+			add(k.Quota, "quota")
 		}
 		add(uint64(k.Groups))
 		for s, members := range k.Placement {

@@ -40,6 +40,7 @@ type Keyspace struct {
 	W          store.W          // ap
 	Durability store.Durability // ap
 	LeaderZone string           // cp: the zone that its leaders prefer, or ""
+	Quota      uint64           // the size in bytes from which it rejects new data, or 0
 	Placement  [][]string       // names of the nodes of each group, by shard
 	Replicas   int              // members that each group shall have; known to nodes only
 	Moves      []Move           // by shard; nil or shorter: nothing moves there; known to nodes only

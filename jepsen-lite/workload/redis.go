@@ -173,6 +173,7 @@ var redisWrites = map[string]bool{"SET": true, "DEL": true, "INCRBY": true, "EXE
 var redisRefusals = map[string]store.Code{
 	"TRYAGAIN": store.Unavailable, "LOADING": store.Unavailable, "NOAUTH": store.Unauthenticated,
 	"WRONGPASS": store.Unauthenticated, "NOPERM": store.Denied, "ERR": store.Invalid, "EXECABORT": store.Invalid,
+	"OOM": store.QuotaExceeded,
 }
 
 // call sends a command whose reply must be of the given kind. After an error it closes the connection,

@@ -79,6 +79,7 @@ func Open(cfg Config) (*Replica, error) {
 		Node: cfg.Node, Group: cfg.Group, Placement: cfg.Placement, Policy: cfg.Policy, Durability: cfg.Durability, ManyGroupDeps: cfg.ManyGroupDeps,
 		LogBytes: cfg.LogBytes, Engine: cfg.Engine, Memory: cfg.Memory, Recent: cfg.Recent, Rounds: cfg.Rounds, Clock: cfg.Clock, Tap: cfg.Tap,
 		CompactActors: cfg.CompactActors, Ready: on.Ready, Committed: on.Committed, Emptied: on.Emptied, Refilled: on.Refilled,
+		LogBudget: cfg.LogBudget,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("ap: open group %s: %w", cfg.Group, err)
@@ -139,6 +140,10 @@ func (r *Replica) admit(ctx context.Context, op, from string) error {
 	_, err := r.await(ctx, op, codec.Need{})
 	return err
 }
+
+// Size returns the bytes of the current keys and values with their causal metadata. It may be too low for a while
+// after a start.
+func (r *Replica) Size() uint64 { return r.applier.Size() }
 
 // Status returns the state of the replica. It is cheap and asks no other node.
 func (r *Replica) Status() store.Status {

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap/internal/state"
 	"github.com/dialkv/dialkv/store/ap/internal/tracker"
 )
 
@@ -39,6 +40,8 @@ type Config struct {
 	// before, and those of the last commit may exceed the limit. A member that lacks dropped entries
 	// receives a snapshot. Default 64 MiB.
 	LogBytes uint64
+	// LogBudget also limits the log, together with those of other replicas. It is optional.
+	LogBudget *LogBudget
 	// ManyGroupDeps is optional. While it returns true, only the size of the group's dependencies is limited, and
 	// not the number of their groups.
 	ManyGroupDeps func() bool
@@ -65,6 +68,10 @@ type Config struct {
 	// Tap takes reports about messages and values. It is optional.
 	Tap tap.Port
 }
+
+// LogBudget limits the logs of several replicas to Bytes in total. Each may use an equal share, and also the space
+// that the others leave.
+type LogBudget = state.LogBudget
 
 // Placement is the set of nodes that hold a group. Epoch is its number, and a larger one is newer. Members are
 // all nodes that may have a replica. Of these, the Joining catch up, and neither serve nor count yet. The Leaving

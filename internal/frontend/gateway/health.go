@@ -61,9 +61,10 @@ type Watched struct {
 	Health   func() Health
 	APHealth func() Health // for traffic to ap keyspaces; Health if nil
 	Metrics  http.Handler  // or nil
+	Profiles http.Handler  // or nil
 }
 
-// Handler serves /livez, /readyz, /readyz/ap and /metrics.
+// Handler serves /livez, /readyz, /readyz/ap, /metrics and /debug/pprof/.
 func (w Watched) Handler() http.Handler {
 	if w.APHealth == nil {
 		w.APHealth = w.Health
@@ -76,6 +77,9 @@ func (w Watched) Handler() http.Handler {
 		text(out, http.StatusOK, "/livez      this process answers\n/readyz     this node serves; if not, why (?format=json)\n"+
 			"/readyz/ap  the same for ap keyspaces only\n/metrics    for Prometheus\n")
 	})
+	if w.Profiles != nil {
+		mux.Handle("GET /debug/pprof/", w.Profiles)
+	}
 	if w.Metrics != nil {
 		mux.Handle("GET /metrics", w.Metrics)
 	}

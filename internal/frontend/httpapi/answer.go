@@ -57,6 +57,10 @@ func statusOf(err error) int {
 		return http.StatusGone
 	case store.TooLarge:
 		return http.StatusRequestEntityTooLarge
+	case store.QuotaExceeded:
+		if e.Reason == store.KeyspaceFull { // proxies and libraries would retry a 503
+			return http.StatusInsufficientStorage
+		}
 	case store.Corrupt:
 		return http.StatusInternalServerError
 	default:

@@ -16,11 +16,12 @@ type keyspaceJSON struct {
 	W          string `json:"w,omitempty"`
 	Durability string `json:"durability,omitempty"`
 	LeaderZone string `json:"leader_zone,omitempty"`
+	Quota      uint64 `json:"quota_bytes,omitempty"`
 	Groups     uint32 `json:"groups"`
 }
 
 func keyspaceOf(k client.KeyspaceConfig) keyspaceJSON {
-	out := keyspaceJSON{Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, LeaderZone: k.LeaderZone}
+	out := keyspaceJSON{Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, LeaderZone: k.LeaderZone, Quota: k.Quota}
 	if k.Mode == store.AP {
 		out.Conflict, out.W, out.Durability = k.Policy.String(), k.W.String(), k.Durability.String()
 	}
@@ -50,12 +51,13 @@ type newKeyspaceJSON struct {
 	W          string `json:"w"`
 	Durability string `json:"durability"`
 	LeaderZone string `json:"leader_zone"`
+	Quota      uint64 `json:"quota_bytes"`
 	Groups     uint32 `json:"groups"`
 	Replicas   uint32 `json:"replicas"`
 }
 
 func (in newKeyspaceJSON) config() (cfg client.KeyspaceConfig, err error) {
-	cfg = client.KeyspaceConfig{Name: in.Name, Groups: in.Groups, Replicas: in.Replicas, LeaderZone: in.LeaderZone}
+	cfg = client.KeyspaceConfig{Name: in.Name, Groups: in.Groups, Replicas: in.Replicas, LeaderZone: in.LeaderZone, Quota: in.Quota}
 	if cfg.Mode, err = named("mode", in.Mode, store.CP, store.AP); err != nil {
 		return cfg, err
 	}

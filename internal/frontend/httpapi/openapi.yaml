@@ -214,6 +214,7 @@ paths:
         "500": {$ref: "#/components/responses/Problem"}
         "503": {$ref: "#/components/responses/Problem"}
         "504": {$ref: "#/components/responses/Problem"}
+        "507": {$ref: "#/components/responses/Problem"}
     delete:
       operationId: delete
       summary: Delete a key
@@ -281,6 +282,7 @@ paths:
         "500": {$ref: "#/components/responses/Problem"}
         "503": {$ref: "#/components/responses/Problem"}
         "504": {$ref: "#/components/responses/Problem"}
+        "507": {$ref: "#/components/responses/Problem"}
   /v1/keyspaces/{keyspace}/leases:
     parameters:
       - {$ref: "#/components/parameters/Keyspace"}
@@ -380,6 +382,7 @@ paths:
         "500": {$ref: "#/components/responses/Problem"}
         "503": {$ref: "#/components/responses/Problem"}
         "504": {$ref: "#/components/responses/Problem"}
+        "507": {$ref: "#/components/responses/Problem"}
   /v1/keyspaces/{keyspace}/txn:
     parameters:
       - {$ref: "#/components/parameters/Keyspace"}
@@ -410,6 +413,7 @@ paths:
         "500": {$ref: "#/components/responses/Problem"}
         "503": {$ref: "#/components/responses/Problem"}
         "504": {$ref: "#/components/responses/Problem"}
+        "507": {$ref: "#/components/responses/Problem"}
   /v1/keyspaces/{keyspace}/watch:
     parameters:
       - {$ref: "#/components/parameters/Keyspace"}
@@ -582,6 +586,7 @@ components:
               w: {type: string, enum: [local, majority, all]}
               durability: {type: string, enum: [fsync, os, memory]}
               leader_zone: {type: string}
+              quota_bytes: {type: integer}
               groups: {type: integer}
     NewKeyspace:
       type: object
@@ -596,6 +601,7 @@ components:
         w: {type: string, enum: [local, majority, all], description: "ap: local if it is missing"}
         durability: {type: string, enum: [fsync, os, memory], description: "ap: fsync if it is missing"}
         leader_zone: {type: string, description: "cp: the zone that its leaders prefer"}
+        quota_bytes: {type: integer, minimum: 0, description: "the size from which new data is rejected with 507; none if it is missing"}
     Done:
       type: object
       required: [outcome]

@@ -185,6 +185,8 @@ func kindOf(e *store.Error) string {
 		return "NOAUTH"
 	case e.Code == store.Denied:
 		return "NOPERM"
+	case e.Reason == store.KeyspaceFull: // as Redis does at maxmemory
+		return "OOM"
 	case e.Retryable():
 		return "TRYAGAIN"
 	}

@@ -90,7 +90,10 @@ type Keyspace struct {
 	Mode   string  `json:"mode"`
 	Groups []Group `json:"groups"` // by shard
 
-	Replicas int `json:"-"` // that each group should have; 0 without AddPlacement
+	Replicas int    `json:"-"` // that each group should have; 0 without AddPlacement
+	Quota    uint64 `json:"-"` // in bytes, as the node with the newest catalog knows it; 0 if there is none
+
+	catalog uint64 // the revision that Quota is from
 }
 
 // Group is one group of a keyspace.
@@ -125,10 +128,11 @@ type Replica struct {
 	Lost     uint64 `json:"lost,omitempty"`    // ap in memory: writes that it held and that are gone, at least
 	Detail   string `json:"detail,omitempty"`
 
-	Applied uint64 `json:"-"` // cp: the last log entry in its state
-	Leader  string `json:"-"` // cp: as this replica knows it
-	Term    uint64 `json:"-"` // cp: as this replica knows it
-	Vector  string `json:"-"` // ap
+	Applied uint64  `json:"-"` // cp: the last log entry in its state
+	Leader  string  `json:"-"` // cp: as this replica knows it
+	Term    uint64  `json:"-"` // cp: as this replica knows it
+	Vector  string  `json:"-"` // ap
+	Size    *uint64 `json:"-"` // bytes of its keys and values; nil if unknown
 }
 
 // New returns the state that the statuses of the nodes show. A status is nil if the node did
@@ -147,7 +151,7 @@ func New(nodes []string, statuses []*kvpb.StatusResponse) State {
 		}
 		for _, r := range statuses[i].GetReplicas() {
 			if r.GetKeyspace() != store.CatalogName {
-				s.add(name, r)
+				s.add(name, statuses[i].GetCatalog(), r)
 			}
 		}
 	}
@@ -222,15 +226,19 @@ func (k *Keyspace) groupOf(shard uint32) *Group {
 	return &k.Groups[i]
 }
 
-// add adds the replica of a node to its group.
-func (s *State) add(node string, r *kvpb.ReplicaStatus) {
+// add adds the replica of a node to its group. catalog is the revision of the catalog that the node knows.
+func (s *State) add(node string, catalog uint64, r *kvpb.ReplicaStatus) {
 	id, err := store.ParseGroupID(r.GetGroup())
 	if err != nil {
 		return // of a later release
 	}
-	g := s.keyspaceOf(id.Keyspace, r.GetKeyspace(), r.GetMode()).groupOf(id.Shard)
+	k := s.keyspaceOf(id.Keyspace, r.GetKeyspace(), r.GetMode())
+	if catalog >= k.catalog {
+		k.Quota, k.catalog = r.GetQuotaBytes(), catalog
+	}
+	g := k.groupOf(id.Shard)
 	g.Replicas = append(g.Replicas, Replica{
-		Node: node, Role: r.GetRole(), Ready: r.GetReady(), Revision: r.GetRevision(), Detail: r.GetDetail(),
+		Node: node, Role: r.GetRole(), Ready: r.GetReady(), Revision: r.GetRevision(), Detail: r.GetDetail(), Size: r.SizeBytes,
 		Emptied: r.GetEmptied(), Lost: r.GetLost(), Applied: r.GetApplied(), Leader: r.GetLeader(), Term: r.GetTerm(), Vector: r.GetVector(),
 	})
 	for member, n := range r.GetBacklog() {
@@ -286,4 +294,15 @@ func (k Keyspace) Group(shard uint32) Group {
 		return k.Groups[i]
 	}
 	return Group{}
+}
+
+// Size returns the bytes of the keys and values in the most recent replica that is ready, or nil if none reports them.
+func (g Group) Size() *uint64 {
+	var newest Replica
+	for _, r := range g.Replicas {
+		if r.Ready && r.Size != nil && r.Revision >= newest.Revision {
+			newest = r
+		}
+	}
+	return newest.Size
 }

@@ -4199,7 +4199,8 @@ type Keyspace struct {
 	W             string                 `protobuf:"bytes,6,opt,name=w,proto3" json:"w,omitempty"`                   // ap
 	Durability    string                 `protobuf:"bytes,7,opt,name=durability,proto3" json:"durability,omitempty"` // ap
 	Placement     []*Group               `protobuf:"bytes,8,rep,name=placement,proto3" json:"placement,omitempty"`
-	LeaderZone    string                 `protobuf:"bytes,9,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"` // cp: the zone that its leaders prefer, if any
+	LeaderZone    string                 `protobuf:"bytes,9,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`   // cp: the zone that its leaders prefer, if any
+	QuotaBytes    uint64                 `protobuf:"varint,10,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // 0: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4295,6 +4296,13 @@ func (x *Keyspace) GetLeaderZone() string {
 		return x.LeaderZone
 	}
 	return ""
+}
+
+func (x *Keyspace) GetQuotaBytes() uint64 {
+	if x != nil {
+		return x.QuotaBytes
+	}
+	return 0
 }
 
 type Group struct {
@@ -4887,13 +4895,15 @@ type StatusResponse struct {
 	GossipKeys   uint64   `protobuf:"varint,18,opt,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`       // the number of the gossip keys that it uses
 	Format       Format   `protobuf:"varint,21,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"`        // of its data directory, on the way to cluster version 2
 	// Of its data directory: 2v - 1 if it uses cluster version v, and 2v if it has also prepared v + 1.
-	UpgradeStep   uint32   `protobuf:"varint,22,opt,name=upgrade_step,json=upgradeStep,proto3" json:"upgrade_step,omitempty"`
-	NewestVersion uint32   `protobuf:"varint,23,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"` // the newest cluster version that its release knows
-	Failures      []*Error `protobuf:"bytes,40,rep,name=failures,proto3" json:"failures,omitempty"`                                 // of replicas that are not open, if they advise a step; reasons has their texts
-	SyncNs        int64    `protobuf:"varint,41,opt,name=sync_ns,json=syncNs,proto3" json:"sync_ns,omitempty"`                      // mean duration of the latest syncs of its log; 0: unknown
-	SlowDisk      bool     `protobuf:"varint,42,opt,name=slow_disk,json=slowDisk,proto3" json:"slow_disk,omitempty"`                // its disk was recently far slower than those of its peers, so it avoids leading
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	UpgradeStep     uint32   `protobuf:"varint,22,opt,name=upgrade_step,json=upgradeStep,proto3" json:"upgrade_step,omitempty"`
+	NewestVersion   uint32   `protobuf:"varint,23,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"`         // the newest cluster version that its release knows
+	Failures        []*Error `protobuf:"bytes,40,rep,name=failures,proto3" json:"failures,omitempty"`                                         // of replicas that are not open, if they advise a step; reasons has their texts
+	SyncNs          int64    `protobuf:"varint,41,opt,name=sync_ns,json=syncNs,proto3" json:"sync_ns,omitempty"`                              // mean duration of the latest syncs of its log; 0: unknown
+	SlowDisk        bool     `protobuf:"varint,42,opt,name=slow_disk,json=slowDisk,proto3" json:"slow_disk,omitempty"`                        // its disk was recently far slower than those of its peers, so it avoids leading
+	MemoryBytes     uint64   `protobuf:"varint,50,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`               // its --memory; 0: unknown
+	MemoryDataBytes uint64   `protobuf:"varint,51,opt,name=memory_data_bytes,json=memoryDataBytes,proto3" json:"memory_data_bytes,omitempty"` // the sum of size_bytes of its replicas with durability memory
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -5129,6 +5139,20 @@ func (x *StatusResponse) GetSlowDisk() bool {
 	return false
 }
 
+func (x *StatusResponse) GetMemoryBytes() uint64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetMemoryDataBytes() uint64 {
+	if x != nil {
+		return x.MemoryDataBytes
+	}
+	return 0
+}
+
 // DiskSpace describes the disk of a node, in bytes.
 type DiskSpace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5207,21 +5231,23 @@ func (x *DiskSpace) GetStoppedCopies() []string {
 }
 
 type ReplicaStatus struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Group     string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	Keyspace  string                 `protobuf:"bytes,2,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
-	Mode      string                 `protobuf:"bytes,3,opt,name=mode,proto3" json:"mode,omitempty"`
-	Role      string                 `protobuf:"bytes,4,opt,name=role,proto3" json:"role,omitempty"`
-	Leader    string                 `protobuf:"bytes,5,opt,name=leader,proto3" json:"leader,omitempty"`
-	Term      uint64                 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
-	Applied   uint64                 `protobuf:"varint,7,opt,name=applied,proto3" json:"applied,omitempty"`
-	Revision  uint64                 `protobuf:"varint,8,opt,name=revision,proto3" json:"revision,omitempty"`
-	Vector    string                 `protobuf:"bytes,9,opt,name=vector,proto3" json:"vector,omitempty"`
-	Members   []string               `protobuf:"bytes,10,rep,name=members,proto3" json:"members,omitempty"`
-	Ready     bool                   `protobuf:"varint,11,opt,name=ready,proto3" json:"ready,omitempty"`
-	Detail    string                 `protobuf:"bytes,12,opt,name=detail,proto3" json:"detail,omitempty"`
-	NonVoters []string               `protobuf:"bytes,13,rep,name=non_voters,json=nonVoters,proto3" json:"non_voters,omitempty"` // of members, those that have no vote yet
-	Epoch     uint64                 `protobuf:"varint,14,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Group      string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Keyspace   string                 `protobuf:"bytes,2,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
+	Mode       string                 `protobuf:"bytes,3,opt,name=mode,proto3" json:"mode,omitempty"`
+	Role       string                 `protobuf:"bytes,4,opt,name=role,proto3" json:"role,omitempty"`
+	Leader     string                 `protobuf:"bytes,5,opt,name=leader,proto3" json:"leader,omitempty"`
+	Term       uint64                 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
+	Applied    uint64                 `protobuf:"varint,7,opt,name=applied,proto3" json:"applied,omitempty"`
+	Revision   uint64                 `protobuf:"varint,8,opt,name=revision,proto3" json:"revision,omitempty"`
+	Vector     string                 `protobuf:"bytes,9,opt,name=vector,proto3" json:"vector,omitempty"`
+	Members    []string               `protobuf:"bytes,10,rep,name=members,proto3" json:"members,omitempty"`
+	Ready      bool                   `protobuf:"varint,11,opt,name=ready,proto3" json:"ready,omitempty"`
+	Detail     string                 `protobuf:"bytes,12,opt,name=detail,proto3" json:"detail,omitempty"`
+	NonVoters  []string               `protobuf:"bytes,13,rep,name=non_voters,json=nonVoters,proto3" json:"non_voters,omitempty"` // of members, those that have no vote yet
+	Epoch      uint64                 `protobuf:"varint,14,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	SizeBytes  *uint64                `protobuf:"varint,30,opt,name=size_bytes,json=sizeBytes,proto3,oneof" json:"size_bytes,omitempty"` // of its current keys and values; absent from releases up to 90affe61
+	QuotaBytes uint64                 `protobuf:"varint,31,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`    // of its whole keyspace; 0: none
 	// On ap: how many of the writes that are here each other member has not confirmed.
 	Backlog map[string]uint64 `protobuf:"bytes,15,rep,name=backlog,proto3" json:"backlog,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// On ap in memory: how often the replica was emptied because its process ended, and
@@ -5357,6 +5383,20 @@ func (x *ReplicaStatus) GetNonVoters() []string {
 func (x *ReplicaStatus) GetEpoch() uint64 {
 	if x != nil {
 		return x.Epoch
+	}
+	return 0
+}
+
+func (x *ReplicaStatus) GetSizeBytes() uint64 {
+	if x != nil && x.SizeBytes != nil {
+		return *x.SizeBytes
+	}
+	return 0
+}
+
+func (x *ReplicaStatus) GetQuotaBytes() uint64 {
+	if x != nil {
+		return x.QuotaBytes
 	}
 	return 0
 }
@@ -5619,7 +5659,8 @@ type CreateKeyspaceRequest struct {
 	Conflict      string                 `protobuf:"bytes,5,opt,name=conflict,proto3" json:"conflict,omitempty"`
 	W             string                 `protobuf:"bytes,6,opt,name=w,proto3" json:"w,omitempty"`
 	Durability    string                 `protobuf:"bytes,7,opt,name=durability,proto3" json:"durability,omitempty"`
-	LeaderZone    string                 `protobuf:"bytes,8,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"` // cp; needs cluster version 5, and releases up to 90affe61 ignore it
+	LeaderZone    string                 `protobuf:"bytes,8,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`  // cp; needs cluster version 5, and releases up to 90affe61 ignore it
+	QuotaBytes    uint64                 `protobuf:"varint,9,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // 0: none; needs cluster version 5, like leader_zone
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5710,6 +5751,13 @@ func (x *CreateKeyspaceRequest) GetLeaderZone() string {
 	return ""
 }
 
+func (x *CreateKeyspaceRequest) GetQuotaBytes() uint64 {
+	if x != nil {
+		return x.QuotaBytes
+	}
+	return 0
+}
+
 type CreateKeyspaceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keyspace      *Keyspace              `protobuf:"bytes,1,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
@@ -5761,6 +5809,7 @@ type AlterKeyspaceRequest struct {
 	// Empty: no preference. If it is present, replicas may be 0, which keeps their number.
 	// It needs cluster version 5, and releases up to 90affe61 ignore it.
 	LeaderZone    *string `protobuf:"bytes,3,opt,name=leader_zone,json=leaderZone,proto3,oneof" json:"leader_zone,omitempty"`
+	QuotaBytes    *uint64 `protobuf:"varint,4,opt,name=quota_bytes,json=quotaBytes,proto3,oneof" json:"quota_bytes,omitempty"` // 0: none; otherwise like leader_zone
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5814,6 +5863,13 @@ func (x *AlterKeyspaceRequest) GetLeaderZone() string {
 		return *x.LeaderZone
 	}
 	return ""
+}
+
+func (x *AlterKeyspaceRequest) GetQuotaBytes() uint64 {
+	if x != nil && x.QuotaBytes != nil {
+		return *x.QuotaBytes
+	}
+	return 0
 }
 
 type AlterKeyspaceResponse struct {
@@ -10289,7 +10345,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06gossip\x18\x03 \x01(\tR\x06gossip\x12\x14\n" +
 	"\x05admin\x18\x04 \x01(\tR\x05admin\x12\x12\n" +
 	"\x04zone\x18\x05 \x01(\tR\x04zone\x12\x12\n" +
-	"\x04disk\x18\x06 \x01(\x06R\x04disk\"\xf8\x01\n" +
+	"\x04disk\x18\x06 \x01(\x06R\x04disk\"\x99\x02\n" +
 	"\bKeyspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -10302,7 +10358,10 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"durability\x121\n" +
 	"\tplacement\x18\b \x03(\v2\x13.dialkv.kv.v1.GroupR\tplacement\x12\x1f\n" +
 	"\vleader_zone\x18\t \x01(\tR\n" +
-	"leaderZone\"O\n" +
+	"leaderZone\x12\x1f\n" +
+	"\vquota_bytes\x18\n" +
+	" \x01(\x04R\n" +
+	"quotaBytes\"O\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
 	"\amembers\x18\x02 \x03(\tR\amembers\x12\x16\n" +
@@ -10354,7 +10413,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\apayload\x18\x06 \x01(\fR\apayload\"0\n" +
 	"\rStatusRequest\x12\x1f\n" +
 	"\vgroup_sizes\x18\x01 \x01(\bR\n" +
-	"groupSizes\"\xba\b\n" +
+	"groupSizes\"\x89\t\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
@@ -10387,7 +10446,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x0enewest_version\x18\x17 \x01(\rR\rnewestVersion\x12/\n" +
 	"\bfailures\x18( \x03(\v2\x13.dialkv.kv.v1.ErrorR\bfailures\x12\x17\n" +
 	"\async_ns\x18) \x01(\x03R\x06syncNs\x12\x1b\n" +
-	"\tslow_disk\x18* \x01(\bR\bslowDisk\x1a=\n" +
+	"\tslow_disk\x18* \x01(\bR\bslowDisk\x12!\n" +
+	"\fmemory_bytes\x182 \x01(\x04R\vmemoryBytes\x12*\n" +
+	"\x11memory_data_bytes\x183 \x01(\x04R\x0fmemoryDataBytes\x1a=\n" +
 	"\x0fGroupSizesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x88\x01\n" +
@@ -10396,7 +10457,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04free\x18\x02 \x01(\x04R\x04free\x12\x18\n" +
 	"\areserve\x18\x03 \x01(\x04R\areserve\x12\x12\n" +
 	"\x04room\x18\x04 \x01(\x04R\x04room\x12%\n" +
-	"\x0estopped_copies\x18\x05 \x03(\tR\rstoppedCopies\"\xa4\x04\n" +
+	"\x0estopped_copies\x18\x05 \x03(\tR\rstoppedCopies\"\xf8\x04\n" +
 	"\rReplicaStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1a\n" +
 	"\bkeyspace\x18\x02 \x01(\tR\bkeyspace\x12\x12\n" +
@@ -10413,14 +10474,19 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06detail\x18\f \x01(\tR\x06detail\x12\x1d\n" +
 	"\n" +
 	"non_voters\x18\r \x03(\tR\tnonVoters\x12\x14\n" +
-	"\x05epoch\x18\x0e \x01(\x04R\x05epoch\x12B\n" +
+	"\x05epoch\x18\x0e \x01(\x04R\x05epoch\x12\"\n" +
+	"\n" +
+	"size_bytes\x18\x1e \x01(\x04H\x00R\tsizeBytes\x88\x01\x01\x12\x1f\n" +
+	"\vquota_bytes\x18\x1f \x01(\x04R\n" +
+	"quotaBytes\x12B\n" +
 	"\abacklog\x18\x0f \x03(\v2(.dialkv.kv.v1.ReplicaStatus.BacklogEntryR\abacklog\x12\x18\n" +
 	"\aemptied\x18\x10 \x01(\x04R\aemptied\x12\x12\n" +
 	"\x04lost\x18\x11 \x01(\x04R\x04lost\x12\x14\n" +
 	"\x05actor\x18\x12 \x01(\tR\x05actor\x1a:\n" +
 	"\fBacklogEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"F\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01B\r\n" +
+	"\v_size_bytes\"F\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x14\n" +
@@ -10437,7 +10503,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05nodes\x18\x03 \x03(\v2\x12.dialkv.kv.v1.NodeR\x05nodes\x120\n" +
 	"\x06gossip\x18\x04 \x01(\v2\x18.dialkv.kv.v1.GossipKeysR\x06gossip\x12,\n" +
 	"\x06format\x18\x05 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\x12!\n" +
-	"\fupgrade_step\x18\x06 \x01(\rR\vupgradeStep\"\xde\x01\n" +
+	"\fupgrade_step\x18\x06 \x01(\rR\vupgradeStep\"\xff\x01\n" +
 	"\x15CreateKeyspaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\tR\x04mode\x12\x1a\n" +
@@ -10449,15 +10515,20 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"durability\x18\a \x01(\tR\n" +
 	"durability\x12\x1f\n" +
 	"\vleader_zone\x18\b \x01(\tR\n" +
-	"leaderZone\"L\n" +
+	"leaderZone\x12\x1f\n" +
+	"\vquota_bytes\x18\t \x01(\x04R\n" +
+	"quotaBytes\"L\n" +
 	"\x16CreateKeyspaceResponse\x122\n" +
-	"\bkeyspace\x18\x01 \x01(\v2\x16.dialkv.kv.v1.KeyspaceR\bkeyspace\"|\n" +
+	"\bkeyspace\x18\x01 \x01(\v2\x16.dialkv.kv.v1.KeyspaceR\bkeyspace\"\xb2\x01\n" +
 	"\x14AlterKeyspaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\breplicas\x18\x02 \x01(\rR\breplicas\x12$\n" +
 	"\vleader_zone\x18\x03 \x01(\tH\x00R\n" +
-	"leaderZone\x88\x01\x01B\x0e\n" +
-	"\f_leader_zone\"K\n" +
+	"leaderZone\x88\x01\x01\x12$\n" +
+	"\vquota_bytes\x18\x04 \x01(\x04H\x01R\n" +
+	"quotaBytes\x88\x01\x01B\x0e\n" +
+	"\f_leader_zoneB\x0e\n" +
+	"\f_quota_bytes\"K\n" +
 	"\x15AlterKeyspaceResponse\x122\n" +
 	"\bkeyspace\x18\x01 \x01(\v2\x16.dialkv.kv.v1.KeyspaceR\bkeyspace\"+\n" +
 	"\x15DeleteKeyspaceRequest\x12\x12\n" +
@@ -11175,6 +11246,7 @@ func file_kv_v1_kv_proto_init() {
 		(*ManyResponse_Write)(nil),
 	}
 	file_kv_v1_kv_proto_msgTypes[43].OneofWrappers = []any{}
+	file_kv_v1_kv_proto_msgTypes[50].OneofWrappers = []any{}
 	file_kv_v1_kv_proto_msgTypes[56].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -775,7 +775,7 @@ type AdminClient interface {
 	CreateKeyspace(ctx context.Context, in *CreateKeyspaceRequest, opts ...grpc.CallOption) (*CreateKeyspaceResponse, error)
 	DeleteKeyspace(ctx context.Context, in *DeleteKeyspaceRequest, opts ...grpc.CallOption) (*DeleteKeyspaceResponse, error)
 	// AlterKeyspace changes how many replicas each group of a cp keyspace shall have;
-	// the groups' leaders then move members one at a time. It also sets the leader zone.
+	// the groups' leaders then move members one at a time. It also sets the leader zone and the quota.
 	AlterKeyspace(ctx context.Context, in *AlterKeyspaceRequest, opts ...grpc.CallOption) (*AlterKeyspaceResponse, error)
 	// SetFaults replaces the node's whole table of link rules. Refused with Denied
 	// unless the node runs with --allow-faults.
@@ -1194,7 +1194,7 @@ type AdminServer interface {
 	CreateKeyspace(context.Context, *CreateKeyspaceRequest) (*CreateKeyspaceResponse, error)
 	DeleteKeyspace(context.Context, *DeleteKeyspaceRequest) (*DeleteKeyspaceResponse, error)
 	// AlterKeyspace changes how many replicas each group of a cp keyspace shall have;
-	// the groups' leaders then move members one at a time. It also sets the leader zone.
+	// the groups' leaders then move members one at a time. It also sets the leader zone and the quota.
 	AlterKeyspace(context.Context, *AlterKeyspaceRequest) (*AlterKeyspaceResponse, error)
 	// SetFaults replaces the node's whole table of link rules. Refused with Denied
 	// unless the node runs with --allow-faults.

@@ -133,6 +133,7 @@ type BackupKeyspace struct {
 	Durability    string                 `protobuf:"bytes,8,opt,name=durability,proto3" json:"durability,omitempty"`
 	Saved         []*BackupGroup         `protobuf:"bytes,9,rep,name=saved,proto3" json:"saved,omitempty"` // by shard
 	LeaderZone    string                 `protobuf:"bytes,10,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`
+	QuotaBytes    uint64                 `protobuf:"varint,11,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -235,6 +236,13 @@ func (x *BackupKeyspace) GetLeaderZone() string {
 		return x.LeaderZone
 	}
 	return ""
+}
+
+func (x *BackupKeyspace) GetQuotaBytes() uint64 {
+	if x != nil {
+		return x.QuotaBytes
+	}
+	return 0
 }
 
 // BackupGroup describes the section of the file that holds a group.
@@ -397,7 +405,7 @@ const file_log_v1_backup_proto_rawDesc = "" +
 	"\tkeyspaces\x18\x04 \x03(\v2\x1d.dialkv.log.v1.BackupKeyspaceR\tkeyspaces\x123\n" +
 	"\x06access\x18\x05 \x01(\v2\x1b.dialkv.log.v1.BackupAccessR\x06access\x12\x18\n" +
 	"\apartial\x18\x06 \x01(\bR\apartial\x12)\n" +
-	"\x10default_keyspace\x18\a \x01(\tR\x0fdefaultKeyspace\"\x99\x02\n" +
+	"\x10default_keyspace\x18\a \x01(\tR\x0fdefaultKeyspace\"\xba\x02\n" +
 	"\x0eBackupKeyspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -412,7 +420,9 @@ const file_log_v1_backup_proto_rawDesc = "" +
 	"\x05saved\x18\t \x03(\v2\x1a.dialkv.log.v1.BackupGroupR\x05saved\x12\x1f\n" +
 	"\vleader_zone\x18\n" +
 	" \x01(\tR\n" +
-	"leaderZone\"\x99\x01\n" +
+	"leaderZone\x12\x1f\n" +
+	"\vquota_bytes\x18\v \x01(\x04R\n" +
+	"quotaBytes\"\x99\x01\n" +
 	"\vBackupGroup\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x12\n" +

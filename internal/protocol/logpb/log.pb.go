@@ -4470,6 +4470,7 @@ type CatalogKeyspace struct {
 	Replicas      uint32                 `protobuf:"varint,9,opt,name=replicas,proto3" json:"replicas,omitempty"`                                 // members each group shall have; 0: as many as it has
 	FirstRevision uint64                 `protobuf:"varint,10,opt,name=first_revision,json=firstRevision,proto3" json:"first_revision,omitempty"` // cp: of each group while it is empty
 	LeaderZone    string                 `protobuf:"bytes,11,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`           // cp
+	QuotaBytes    uint64                 `protobuf:"varint,12,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4579,6 +4580,13 @@ func (x *CatalogKeyspace) GetLeaderZone() string {
 		return x.LeaderZone
 	}
 	return ""
+}
+
+func (x *CatalogKeyspace) GetQuotaBytes() uint64 {
+	if x != nil {
+		return x.QuotaBytes
+	}
+	return 0
 }
 
 type CatalogGroup struct {
@@ -5365,7 +5373,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\rSTATE_LEAVING\x10\x01\x12\x0e\n" +
 	"\n" +
 	"STATE_DEAD\x10\x02\x12\x11\n" +
-	"\rSTATE_REMOVED\x10\x03\"\xca\x02\n" +
+	"\rSTATE_REMOVED\x10\x03\"\xeb\x02\n" +
 	"\x0fCatalogKeyspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -5381,7 +5389,9 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x0efirst_revision\x18\n" +
 	" \x01(\x04R\rfirstRevision\x12\x1f\n" +
 	"\vleader_zone\x18\v \x01(\tR\n" +
-	"leaderZone\"\xb6\x01\n" +
+	"leaderZone\x12\x1f\n" +
+	"\vquota_bytes\x18\f \x01(\x04R\n" +
+	"quotaBytes\"\xb6\x01\n" +
 	"\fCatalogGroup\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x18\n" +
 	"\ajoining\x18\x02 \x03(\tR\ajoining\x12\x18\n" +

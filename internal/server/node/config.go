@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math"
 	"net"
+	"net/http"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -69,6 +70,8 @@ type Config struct {
 	// skew would refuse the call that ends it.
 	Clock  func() time.Time
 	Logger *slog.Logger // nil drops everything
+	// AuditLogger gets the audit lines, which the level of Logger might hide; Logger if nil.
+	AuditLogger *slog.Logger
 	// DroppedLines returns how many lines the output of Logger has dropped. It may be nil.
 	DroppedLines func() uint64
 	// Spans receives the spans of requests that their callers trace. The caller must close it. A
@@ -77,12 +80,15 @@ type Config struct {
 	Spans sdktrace.SpanProcessor
 	// Tap observes the node together with the others of its process. It may be nil.
 	Tap *tap.Tap
+	// Profiles serves /debug/pprof/ at Network.Admin, for callers who may administer the cluster. It may be nil.
+	Profiles http.Handler
 	// PageJudge checks what is done through the page; nil shows no verdict there.
 	PageJudge webui.Judge
 }
 
 const (
-	defaultBuffers = 512 << 20
+	defaultBuffers    = 512 << 20
+	defaultMemoryLogs = 256 << 20
 	// stallTime is how long a connection may hold buffers without progress while others need them.
 	stallTime = time.Second
 )
@@ -134,6 +140,9 @@ type Storage struct {
 	Compaction cp.Compaction
 	// CausalLog limits the log of an ap group, in bytes; ap's default if 0.
 	CausalLog uint64
+	// MemoryLogs limits the logs of all groups with durability memory together, in bytes. 0 is a share of
+	// Config.Memory, or 256 MiB.
+	MemoryLogs int64
 	// SyncFirst makes the leader of a cp group sync an entry before it sends it. Each write then
 	// takes one disk's time longer, and a disk that hangs holds up its leader.
 	SyncFirst bool
@@ -171,6 +180,7 @@ func (c Config) withDefaults() Config {
 	c.Storage.MemTable = cmp.Or(c.Storage.MemTable, uint64(share.memTable))
 	c.Storage.Cache = cmp.Or(c.Storage.Cache, share.cache)
 	c.Storage.KeyCaches = cmp.Or(c.Storage.KeyCaches, share.recent)
+	c.Storage.MemoryLogs = cmp.Or(c.Storage.MemoryLogs, share.logs, defaultMemoryLogs)
 	c.Network.Buffers = cmp.Or(c.Network.Buffers, share.buffers, defaultBuffers)
 	c.Limits.WriteBytes = cmp.Or(c.Limits.WriteBytes, share.writes)
 	c.Limits.Requests = cmp.Or(c.Limits.Requests, maxRequests)
@@ -190,6 +200,7 @@ func (c Config) withDefaults() Config {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	c.Logger = slog.New(telemetry.Logs(c.Logger.Handler()))
+	c.AuditLogger = cmp.Or(c.AuditLogger, c.Logger)
 	return c
 }
 

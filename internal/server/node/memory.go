@@ -18,6 +18,7 @@ type shares struct {
 	cache    int64 // the engine's block cache, which holds the filters and indexes that every search reads
 	memTable int64 // one memtable; the row cache has half of that
 	recent   int64 // the indexes and caches of keys, of all groups together
+	logs     int64 // the logs of all groups with durability memory
 	writes   int64 // large writes in progress, and so the queues of all groups together
 	buffers  int64 // large requests that arrive at the frontends, and unread answers
 }
@@ -26,14 +27,15 @@ type shares struct {
 //
 // Under any load the caches fill up. They take nearly half: the engine adds two memtables to its block
 // cache, and takes further ones out of it. Writes, which are held encoded and decoded, and buffers take a
-// quarter each, but only under overload. The rest is for garbage, which is collected less often the more
-// room it has.
+// quarter each, but only under overload. Logs take an eighth, but only for keyspaces in memory. The rest is for
+// garbage, which is collected less often the more room it has.
 func divide(memory int64) shares {
 	rest := max(memory-fixedBytes, 0)
 	return shares{
 		cache:    rest / 4,
 		memTable: min(rest/32, maxMemTable),
 		recent:   rest / 8,
+		logs:     rest / 8,
 		writes:   rest / 8,
 		buffers:  min(rest/4, defaultBuffers),
 	}

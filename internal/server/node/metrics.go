@@ -154,6 +154,14 @@ var apMetrics = []telemetry.Row[apGroup]{
 		func(g apGroup) uint64 { return g.Lost }, perGroup...),
 }
 
+// keyspaceMetrics are the metrics of each keyspace that has a replica on the node.
+var keyspaceMetrics = []telemetry.Row[keyspaceSize]{
+	telemetry.Gauge("kv_node_keyspace_bytes", "Current keys and values in the node's replicas of the keyspace, without logs and history.",
+		func(k keyspaceSize) uint64 { return k.bytes }, "keyspace"),
+	telemetry.Gauge("kv_node_keyspace_quota_bytes", "Quota of the whole keyspace; 0 if it has none.",
+		func(k keyspaceSize) uint64 { return k.quota }, "keyspace"),
+}
+
 // eventMetrics count what has happened since the node began.
 var eventMetrics = []telemetry.Row[*metrics]{
 	telemetry.Counter("kv_node_raft_leader_losses_total", "How often a replica here ceased to know a leader.",
@@ -185,6 +193,7 @@ var (
 	backlogMetric = telemetry.Define("gauge", "kv_node_ap_backlog_writes", "Of the writes that are here, those that a peer has not confirmed to hold.", "keyspace", "group", "peer")
 	stalledMetric = telemetry.Define("gauge", "kv_node_ap_stalled_seconds", "How long the replica has received none of the writes that a reachable peer has and it lacks; absent for unreachable peers.", "keyspace", "group", "peer")
 	lostMetric    = telemetry.Define("gauge", "kv_node_group_lost", "1 for a group of the cluster of which gossip counts no replica as alive, or whose recovery is not finished; absent for others.", perGroup...)
+	sizeMetric    = telemetry.Define("gauge", "kv_node_group_bytes", "Current keys and values in the replica, without logs and history.", perGroup...)
 	fsyncsMetric  = telemetry.Define("histogram", "kv_node_fsync_seconds", "Syncs of the storage's log.")
 )
 
@@ -204,6 +213,8 @@ type scrape struct {
 	groups       []replicas.State
 	disk, memory engine.Figures
 }
+
+type keyspaceSize struct{ bytes, quota uint64 }
 
 type cpGroup struct {
 	store.Status
@@ -248,6 +259,7 @@ func (n *Node) collectState(out telemetry.Scrape) {
 		n.collectGroup(out, g)
 	}
 	n.collectLost(out)
+	n.collectKeyspaces(out)
 	keyspaces := n.Topology().Keyspaces
 	n.metrics.requests.Keep(func(name string) bool {
 		return slices.ContainsFunc(keyspaces, func(k shard.Keyspace) bool { return k.Name == name })
@@ -255,6 +267,18 @@ func (n *Node) collectState(out telemetry.Scrape) {
 	n.metrics.replicas.Leaderless.Keep(func(id store.GroupID) bool {
 		return slices.ContainsFunc(s.groups, func(g replicas.State) bool { return g.Status.Group == id })
 	})
+}
+
+func (n *Node) collectKeyspaces(out telemetry.Scrape) {
+	sizes := make(map[uint64]uint64)
+	for id, r := range n.replicas.All() {
+		sizes[id.Keyspace] += r.Size()
+	}
+	for _, k := range n.catalog.Topology().Keyspaces {
+		if bytes, hosted := sizes[k.ID]; hosted {
+			telemetry.Read(out, keyspaceMetrics, keyspaceSize{bytes, k.Quota}, k.Name)
+		}
+	}
 }
 
 // collectLost puts the first maxGroups lost groups. It asks nobody, so it relies on gossip.
@@ -274,8 +298,11 @@ func (n *Node) collectLost(out telemetry.Scrape) {
 }
 
 func (n *Node) collectGroup(out telemetry.Scrape, g replicas.State) {
-	replica, _ := n.replicas.Find(g.Status.Group)
+	replica, open := n.replicas.Find(g.Status.Group)
 	labels := []string{g.Keyspace, g.Status.Group.String()}
+	if open {
+		out.Put(sizeMetric, float64(replica.Size()), labels...)
+	}
 	switch r := replica.(type) {
 	case replicas.CP:
 		telemetry.Read(out, cpMetrics, cpGroup{g.Status, r.Figures()}, labels...)

@@ -88,7 +88,7 @@ func Open(cfg Config) (*Node, error) {
 		Node: cfg.Node, Admin: cfg.Network.Admin, Web: cfg.Network.Web, API: cfg.Network.API, Redis: cfg.Network.Redis,
 		RedisKeyspace: cfg.Network.RedisKeyspace, PlainHTTP: cfg.Network.PlainHTTP, AllowFaults: cfg.AllowFaults, PageJudge: cfg.PageJudge,
 		Hosts: cfg.Network.HTTPHosts, Endpoint: n.endpoint, Certs: n.certs, RPC: n.services(), Files: n.files, Buffers: n.buffers,
-		Memory: cfg.Memory, Health: n.Health, APHealth: n.APHealth, Metrics: n.Metrics(),
+		Memory: cfg.Memory, Health: n.Health, APHealth: n.APHealth, Metrics: n.Metrics(), Profiles: cfg.Profiles,
 		Limited: n.limited, Clock: n.cfg.Clock, Logger: cfg.Logger,
 	})
 	if err != nil {
@@ -262,6 +262,7 @@ func (n *Node) serve(ctx context.Context) error {
 		func(ctx context.Context) error { return n.member.RenewIdentity(ctx, n.catalog, n.members) },
 		n.watchCerts,
 		n.links.Watch,
+		n.quotas.Run,
 		n.engine.WatchFiles,
 	)
 	select {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -83,6 +84,7 @@ func (r *secured) launch(name string) {
 	}
 	cfg := node.Config{Node: name, Data: "/" + name, Timing: node.Classroom, Storage: node.Storage{FS: r.disks[name]}}
 	cfg.Network = node.Network{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", Admin: "127.0.0.1:0", Redis: "127.0.0.1:0", API: "127.0.0.1:0", Certs: r.certs[name], Buffers: r.buffers}
+	cfg.Profiles = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	if n1 := r.nodes["n1"]; n1 != nil {
 		cfg.Join = []string{n1.Addr()}
 	}

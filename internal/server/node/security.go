@@ -143,9 +143,9 @@ func (n *Node) rightsWarnings() []string {
 
 // audit logs an administrative call.
 func (n *Node) audit(a rpc.Audited) {
-	log, outcome := n.cfg.Logger.Info, "ok"
+	log, outcome := n.cfg.AuditLogger.Info, "ok"
 	if a.Err != nil {
-		log, outcome = n.cfg.Logger.Warn, string(store.AsError(a.Err).Code)
+		log, outcome = n.cfg.AuditLogger.Warn, string(store.AsError(a.Err).Code)
 	}
 	attrs := []any{"node", n.cfg.Node, "call", a.Method, "request", a.Request, "outcome", outcome}
 	who := []any{"user", a.User, "host", a.Host}

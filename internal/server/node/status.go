@@ -33,6 +33,7 @@ func (n *Node) status() *kvpb.StatusResponse {
 		Format: protocol.ToFormat(step), UpgradeStep: uint32(step), NewestVersion: uint32(clusterversion.Newest),
 	}
 	resp.Balancing, resp.Disk, resp.Failures = n.balancer.Progress(), n.replicas.DiskSpace(), n.replicas.Failures()
+	resp.MemoryBytes, resp.MemoryDataBytes = uint64(n.cfg.Memory), n.replicas.SizeInMemory()
 	syncTime, slow := n.placement.Disk()
 	resp.SyncNs, resp.SlowDisk = int64(syncTime), slow
 	resp.Replicas = append(n.Replicas(), replicas.ToStatus(store.CatalogName, n.replicas.System().Status()))

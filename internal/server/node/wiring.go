@@ -19,6 +19,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/gossipkeys"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/server/node/internal/placement"
+	"github.com/dialkv/dialkv/internal/server/node/internal/quota"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/server/node/internal/sessions"
 	"github.com/dialkv/dialkv/internal/server/node/internal/topology"
@@ -27,6 +28,7 @@ import (
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/membership"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap"
 	"github.com/dialkv/dialkv/store/cp"
 )
 
@@ -45,6 +47,7 @@ type parts struct {
 	placement  *placement.Controller
 	balancer   *placement.Balancer
 	sessions   *sessions.Service
+	quotas     *quota.Checker
 }
 
 // handlers lets the RPC server exist before the administration that it calls. That needs the node's own client,
@@ -95,7 +98,7 @@ func (n *Node) assemble(ctx context.Context, seedKeys *kvpb.GossipKeys) (p *part
 		Node: n.cfg.Node, Founder: id.Founder, Engine: n.engine, Version: n.version, Mux: p.mux, Pool: p.pool,
 		OpenLog: n.cfg.logFor, Timing: n.cfg.Timing.Raft, Compaction: n.cfg.Storage.Compaction,
 		MemTable: n.cfg.Storage.MemTable, CausalLog: n.cfg.Storage.CausalLog, Clock: n.cfg.Clock,
-		Recent:  recent.NewBudget(n.cfg.Storage.KeyCaches),
+		Recent: recent.NewBudget(n.cfg.Storage.KeyCaches), MemoryLogs: &ap.LogBudget{Bytes: n.cfg.Storage.MemoryLogs},
 		Manage:  func(ctx context.Context, id store.GroupID, r replicas.Replica) { p.placement.Manage(ctx, id, r) },
 		Changed: n.refresh, Counters: &n.metrics.replicas, Tap: n.cfg.Tap, Logger: n.cfg.Logger,
 	})
@@ -126,6 +129,9 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 		Node: self, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Members: p.members, Pool: p.pool, Clock: n.cfg.Clock, Logger: log,
 		Distant: p.mux.Distant,
 	})
+	patient := others
+	patient.Slack = peers.Timeout // for distant nodes
+	p.quotas = quota.New(quota.Config{Node: self, Topology: p.catalog.Topology, Changed: p.catalog.Next, Size: p.replicas.Size, Statuses: patient.Statuses})
 	p.links = peers.NewLinks(peers.LinksConfig{
 		Node: self, Logger: log,
 		Names: func() []string { return slices.DeleteFunc(n.book.Names(), p.catalog.Removed) },
@@ -157,6 +163,7 @@ func (n *Node) services() rpc.Config {
 	return rpc.Config{
 		Node: n, Admin: &n.handlers, Traffic: &n.traffic, Limits: n.cfg.Limits, Memory: n.buffers, Access: n.rights(), Expelled: n.expelled,
 		AcceptPlain: n.cfg.Network.AcceptPlain != "", Audit: n.audit,
+		CheckQuota: func(k shard.Keyspace) error { return n.quotas.Check(k) },
 		Served: func(s rpc.Served) {
 			n.metrics.requests.Served(s.Keyspace, s.Op, s.Level, s.Err, string(s.Limit), s.Took)
 		},

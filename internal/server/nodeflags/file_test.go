@@ -179,6 +179,8 @@ func other(t *testing.T, flag *pflag.Flag) (value, printed string) {
 		return "7", "7"
 	case "duration":
 		return "7s", "7s"
+	case "level":
+		return "WARNING", "warn"
 	case "size":
 		return "7 G", "7GiB"
 	case "stringSlice":

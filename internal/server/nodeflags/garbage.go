@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node"
 	_ "github.com/dialkv/dialkv/internal/sys/malloc" // HeapLimit assumes that malloc wastes little memory
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/format"
 )
 
 // tuneCollector sets the pace and the memory limit of the garbage collector, unless the environment has set
@@ -103,7 +104,7 @@ func adjustLimit(ctx context.Context, cfg node.Config) {
 		if limit > l.wanted && !warned {
 			warned = true
 			cfg.Logger.Warn("--memory is too small for the load and the data of this node, which may now take more",
-				"node", cfg.Node, "memory", size(cfg.Memory))
+				"node", cfg.Node, "memory", format.Size(cfg.Memory))
 		}
 	}
 }

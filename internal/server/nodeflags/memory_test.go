@@ -8,39 +8,13 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/text/format"
 )
 
 const (
 	mib = 1 << 20
 	gib = 1 << 30
 )
-
-func TestSizesAreReadAsPeopleWriteThem(t *testing.T) {
-	for want, texts := range map[size][]string{
-		0:          {"", "0"},
-		gib:        {"1GiB", "1G", "1GB", "1 GiB", "1Gi", "1gib", " 1g ", "1024M", "1073741824", "1073741824B"},
-		512 * mib:  {"512MiB", "512m", "0.5G", "524288k"},
-		1536 * mib: {"1.5GiB"},
-		1<<40 + 1:  {"1099511627777"},
-		1 << 40:    {"1T"},
-	} {
-		for _, text := range append(texts, want.String()) {
-			got := size(-1)
-			if err := got.Set(text); err != nil || got != want {
-				t.Errorf("%q: got %d, %v, want %d", text, got, err, want)
-			}
-		}
-	}
-}
-
-func TestNonsenseIsNoSize(t *testing.T) {
-	for _, text := range []string{"lots", " ", "GiB", "-1GiB", "1,5GiB", "1.2.3G", "1e9", "NaN", "50%", "1iB", "1GiB2", "1Gbit", "1024T", strings.Repeat("9", 400)} {
-		var s size
-		if err := s.Set(text); err == nil {
-			t.Errorf("%q is %d", text, s)
-		}
-	}
-}
 
 func TestMemoryCanBeSetEverywhere(t *testing.T) {
 	for _, c := range []struct{ flag, env string }{
@@ -71,7 +45,7 @@ func TestDefaultMemoryFollowsTheTightestLimit(t *testing.T) {
 		{64 * gib, 2 * gib, 4 * mib}: node.MinMemory,
 	} {
 		if got := host.defaultMemory(); got != want {
-			t.Errorf("%+v: got %v, want %v", host, size(got), size(want))
+			t.Errorf("%+v: got %v, want %v", host, format.Size(got), format.Size(want))
 		}
 	}
 }
@@ -81,7 +55,7 @@ func TestMoreMemoryThanThereIsGetsAWarning(t *testing.T) {
 		var log strings.Builder
 		hostMemory{machine: 8 * gib, container: gib}.warnIfExceeded(node.Config{Memory: memory, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		if strings.Contains(log.String(), "available=1GiB") != want {
-			t.Errorf("with %v the log is %q", size(memory), &log)
+			t.Errorf("with %v the log is %q", format.Size(memory), &log)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"strings"
 
@@ -17,6 +18,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -26,6 +28,8 @@ type flags struct {
 	cfg      node.Config
 	insecure bool
 	traceTo  string
+	logLevel slog.Level
+	pprof    bool
 	file     string
 	print    bool
 	health   bool
@@ -62,9 +66,11 @@ func newFlags(usage io.Writer) *flags {
 	s.BoolVar(&f.cfg.AllowFaults, "allow-faults", false, "let the admin API cut and slow down this node's links")
 	s.StringVar(&f.cfg.RaftLog, "raft-log", "", "storage of the Raft log: engine or boltdb (default: engine for keyspaces, boltdb for the catalog)")
 	s.DurationVar(&f.cfg.Timing.Raft.Heartbeat, "election-timeout", 0, "how long the members of a cp group wait for a silent leader before they elect another, for example 300ms (default: 300ms, and longer where round trips between nodes are long)")
-	s.Var((*size)(&f.cfg.Memory), "memory", "memory that the node may take, for example 512MiB or 4GiB; its caches and buffers are sized to fit (default: a quarter of the machine's or half of the container's, between 128MiB and 2GiB)")
+	s.Var((*format.Size)(&f.cfg.Memory), "memory", "memory that the node may take, for example 512MiB or 4GiB; its caches and buffers are sized to fit (default: a quarter of the machine's or half of the container's, between 128MiB and 2GiB)")
 	s.IntVar(&f.cfg.Limits.Requests, "max-requests", 0, "limit of client requests in progress; the node refuses more reads, and writes from half of the limit on, as Overloaded (default: 8192)")
 	s.IntVar(&f.cfg.Limits.Rate, "client-rate", 0, "limit of requests a second from one host; the node refuses more as Overloaded, writes first (default: no limit)")
+	s.Var((*logLevel)(&f.logLevel), "log-level", "least severe level that is logged: debug, info, warn or error; audit lines are always logged")
+	s.BoolVar(&f.pprof, "pprof", false, "serve Go's profiles at /debug/pprof/ of --admin; with --certs, only to users who may administer the cluster")
 	s.StringVar(&f.traceTo, "trace-to", "", "destination for the spans of traced requests: a file, or the http URL of an OTLP collector such as http://127.0.0.1:4318 (default: spans go only to clients that ask for them)")
 	s.StringVar(&f.cfg.Network.Certs, "certs", "", "directory with the node's certificate, as kvctl cert node writes it; nodes and clients must then have certificates of the same CA (default: nothing is encrypted)")
 	s.StringVar(&f.cfg.Network.AcceptPlain, "accept-plain", "", "with --certs, also accept connections without TLS while a running cluster changes over to certificates: of all, which is nodes and clients, or of clients (default: none)")
@@ -102,6 +108,9 @@ func (f *flags) parse(args []string, getenv func(string) string) (node.Config, e
 	}
 	f.cfg.Network.PlainHTTP = f.insecure
 	f.cfg.Timing.Raft.Fixed = f.cfg.Timing.Raft.Heartbeat != 0
+	if f.pprof {
+		f.cfg.Profiles = profiles()
+	}
 	if f.health || f.print {
 		return f.cfg, nil // no node starts
 	}
@@ -128,6 +137,9 @@ func (f *flags) fromEnvironment(getenv func(string) string) (err error) {
 func (f *flags) check() error {
 	if f.cfg.Node == "" {
 		return &store.Error{Code: store.Invalid, Msg: "the node has no name", Try: "kvnode --id n1 --data DIR"}
+	}
+	if f.pprof && f.cfg.Network.Admin == "" {
+		return &store.Error{Code: store.Invalid, Msg: "--pprof needs the address of --admin", Try: "--admin 127.0.0.1:7402"}
 	}
 	if err := f.cfg.Timing.Raft.Check(); err != nil {
 		return err

@@ -129,7 +129,7 @@ func (o *Output) reportDropped(total uint64) bool {
 		return true
 	}
 	var warning bytes.Buffer
-	newLogger(&warning).Warn("lines of this log were dropped, because they were not read or could not be written", "lines", total-o.reported)
+	newLogger(&warning, slog.LevelWarn).Warn("lines of this log were dropped, because they were not read or could not be written", "lines", total-o.reported)
 	if !o.send(warning.Bytes()) {
 		return false
 	}
@@ -149,7 +149,9 @@ func (o *Output) send(line []byte) bool {
 	return err == nil
 }
 
-func newLogger(w io.Writer) *slog.Logger { return slog.New(slog.NewTextHandler(w, nil)) }
+func newLogger(w io.Writer, level slog.Level) *slog.Logger {
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: level}))
+}
 
 // Go does not define these signals for WebAssembly.
 const sighup, sigpipe = syscall.Signal(1), syscall.Signal(13)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/spf13/pflag"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/frontend/webui"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/text/format"
 )
 
 // OldFormatVariable is the environment variable that sets node.Config.OldFormat in checks of the upgrade. It
@@ -39,7 +41,8 @@ func Run(ctx context.Context, args []string, getenv func(string) string, stdout 
 		return f.printSettings(stdout)
 	}
 	detachProcess(stderr, getenv)
-	cfg.Logger, cfg.DroppedLines, cfg.PageJudge = newLogger(stderr), stderr.Dropped, judge
+	cfg.Logger, cfg.DroppedLines, cfg.PageJudge = newLogger(stderr, f.logLevel), stderr.Dropped, judge
+	cfg.AuditLogger = newLogger(stderr, slog.LevelInfo)
 	cfg.OldFormat = cfg.AllowFaults && getenv(OldFormatVariable) != ""
 	host := readHostMemory()
 	cfg.Memory = cmp.Or(cfg.Memory, host.defaultMemory())
@@ -111,7 +114,7 @@ func logSettings(cfg node.Config) {
 	raftLog := cmp.Or(cfg.RaftLog, "engine, catalog on boltdb")
 	cfg.Logger.Info("starting", "node", cfg.Node,
 		"listen", cfg.Network.Listen, "gossip", cfg.Network.Gossip, "admin", cfg.Network.Admin, "web", cfg.Network.Web, "api", cfg.Network.API, "redis", cfg.Network.Redis, "advertise", cfg.Network.Advertise, "data", cfg.Data, "join", cfg.Join,
-		"tls", encryption(cfg.Network), "faults", allowed(cfg.AllowFaults), "raft_log", raftLog, "memory", size(cfg.Memory))
+		"tls", encryption(cfg.Network), "faults", allowed(cfg.AllowFaults), "raft_log", raftLog, "memory", format.Size(cfg.Memory))
 }
 
 func encryption(n node.Network) string {

@@ -108,6 +108,11 @@ func (c Config) CheckWriter(ctx context.Context) error {
 	return err
 }
 
+// CheckAdmin returns Denied unless the user of a context from ActFor may administer the cluster.
+func (c Config) CheckAdmin(ctx context.Context) error {
+	return c.authorize(context.WithValue(ctx, callerKey{}, caller{user: protocol.UserOf(ctx)}), "", auth.Admin, auth.Target{})
+}
+
 func unauthenticated(msg, try string) error {
 	return &store.Error{Code: store.Unauthenticated, Msg: msg, Try: try}
 }

@@ -170,6 +170,9 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 		at.wait.limit = time.Duration(r.GetSessionWaitNs())
 		deps, err = s.prepare(ctx, &at, &c)
 	}
+	if err == nil {
+		err = s.checkQuota(&at, &c) // after prepare, so that the deletes of the session count
+	}
 	var load admittedWrite
 	if err == nil && c.Op != store.KeepAlive { // nobody may lose a lock because others write too much
 		if load, err = s.writes.begin(ctx, at.group); err != nil {

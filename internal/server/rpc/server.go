@@ -121,6 +121,8 @@ type Config struct {
 	// Traffic, if set, is updated.
 	Traffic *Traffic
 	Limits  Limits
+	// CheckQuota returns an error if a keyspace is full. It is called only for keyspaces with a quota.
+	CheckQuota func(shard.Keyspace) error
 	// Memory, if set, limits the large answers that clients have not read yet.
 	Memory *budget.Budget
 	// Access returns the users and their rights, or nil if the node does not know them yet. If Access

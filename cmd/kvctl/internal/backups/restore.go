@@ -93,6 +93,9 @@ func (cs *commands) warnOfChanges(done client.RestoredBackup, cfg client.Restore
 		if !k.Earlier && k.LeaderZone != k.Saved.LeaderZone {
 			cs.ui.Progress("warning: %s has no leader zone, because the cluster lacks the zone %q or its upgrade is not finished", k.Saved.Name, k.Saved.LeaderZone)
 		}
+		if !k.Earlier && k.Quota != k.Saved.Quota {
+			cs.ui.Progress("warning: %s has no quota, because the upgrade of the cluster is not finished", k.Saved.Name)
+		}
 		if k.Clamped > 0 {
 			cs.ui.Progress("warning: in %s, %s beyond 64 bits got the nearest value within", k.Saved.Name, format.Count(int(k.Clamped), "counter"))
 		}

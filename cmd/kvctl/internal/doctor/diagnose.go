@@ -104,6 +104,7 @@ func Diagnose(e Examination) Diagnosis {
 	}
 	for _, k := range e.Keyspaces {
 		d.Groups += len(k.Groups)
+		d.quota(k)
 		for _, g := range k.Groups {
 			d.group(e, k, g)
 		}
@@ -152,6 +153,7 @@ func (d *Diagnosis) node(e Examination, i int) {
 		say(Warning, fmt.Sprintf("the clock of %s is set wrong by %v on purpose", n.ID, time.Duration(f.GetSkewNs())), heal)
 	}
 	diskSpace(n, e.Metrics[i], say)
+	dataInMemory(n, say)
 	d.shortages(n.Status.GetBalancing())
 	switch {
 	case n.Status == nil || e.InProcess:

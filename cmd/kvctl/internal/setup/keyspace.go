@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -37,6 +38,8 @@ type keyspaceJSON struct {
 	W          string            `json:"w,omitempty"`
 	Durability string            `json:"durability,omitempty"`
 	LeaderZone string            `json:"leader_zone,omitempty"`
+	Size       *uint64           `json:"size_bytes,omitempty"` // absent unless the size of every group is known
+	Quota      uint64            `json:"quota_bytes,omitempty"`
 	Replicas   int               `json:"replicas"`
 	Groups     []groupMembers    `json:"groups"`
 	PACELC     map[string]string `json:"pacelc"` // by level
@@ -45,22 +48,51 @@ type keyspaceJSON struct {
 type groupMembers struct {
 	ID      string   `json:"id"`
 	Members []string `json:"members"`
+	Size    *uint64  `json:"size_bytes,omitempty"`
 }
 
 func keyspaceOf(k shard.Keyspace) keyspaceJSON {
-	out := keyspaceJSON{ID: k.ID, Name: k.Name, Mode: k.Mode.String(), LeaderZone: k.LeaderZone, PACELC: map[string]string{}}
+	out := keyspaceJSON{ID: k.ID, Name: k.Name, Mode: k.Mode.String(), LeaderZone: k.LeaderZone, Quota: k.Quota, PACELC: map[string]string{}}
 	if k.Mode == store.AP {
 		out.Conflict, out.W, out.Durability = k.Policy.String(), k.W.String(), k.Durability.String()
 	}
 	for i, members := range k.Placement {
 		out.Replicas = len(members)
-		out.Groups = append(out.Groups, groupMembers{store.GroupID{Keyspace: k.ID, Shard: uint32(i)}.String(), members})
+		out.Groups = append(out.Groups, groupMembers{ID: store.GroupID{Keyspace: k.ID, Shard: uint32(i)}.String(), Members: members})
 	}
 	for _, level := range levelsOf(k.Mode) {
 		out.PACELC[level.String()] = level.PACELC(k.Mode)
 	}
 	return out
 }
+
+// withSizes is keyspaceOf with the sizes that the nodes have reported.
+func withSizes(k shard.Keyspace, s clusterstate.State) keyspaceJSON {
+	out := keyspaceOf(k)
+	reported, _ := s.Keyspace(k.Name)
+	if reported.ID != k.ID {
+		return out
+	}
+	var total uint64
+	out.Size = &total
+	for i := range out.Groups {
+		if size := reported.Group(uint32(i)).Size(); size != nil {
+			out.Groups[i].Size, total = size, total+*size
+		} else {
+			out.Size = nil
+		}
+	}
+	return out
+}
+
+func sizeCell(size *uint64) string {
+	if size == nil {
+		return "?"
+	}
+	return format.RoundSize(*size)
+}
+
+const quotaUsage = "size of all keys and values from which new data is rejected, for example 10GiB; 0 for none"
 
 // levelsOf returns the read levels that a mode supports, strongest first.
 func levelsOf(mode store.Mode) []store.Level {
@@ -74,23 +106,22 @@ func levelsOf(mode store.Mode) []store.Level {
 func (cs *Commands) createCommand() *cobra.Command {
 	var r kvpb.CreateKeyspaceRequest
 	var replicas, groups int
+	var quota format.Size
 	var patience time.Duration
 	cmd := &cobra.Command{
 		Use: "create NAME --mode cp|ap", Short: "create a keyspace and wait until it is ready", Args: cli.RangeArgs(1, 1),
 		Example: `  kvctl keyspace create orders --mode cp
   kvctl keyspace create carts --mode ap --conflict siblings --w majority
   kvctl keyspace create likes --mode ap --conflict counter
-  kvctl keyspace create cache --mode ap --durability memory`,
+  kvctl keyspace create cache --mode ap --durability memory --quota 512MiB`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r.Name = args[0]
+			r.Name, r.QuotaBytes = args[0], uint64(quota)
 			if err := checkCreate(cmd, &r, replicas, groups); err != nil {
 				return err
 			}
 			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
-				if r.LeaderZone != "" {
-					if err := checkLeaderZones(ctx, c); err != nil {
-						return err
-					}
+				if err := checkSettings(ctx, c, r.LeaderZone != "", quota != 0); err != nil {
+					return err
 				}
 				k, err := target.CreateKeyspace(ctx, c, &r)
 				if err != nil {
@@ -104,6 +135,7 @@ func (cs *Commands) createCommand() *cobra.Command {
 	f.StringVar(&r.Mode, "mode", "", "cp (Raft, linearizable) or ap (always writable, causal)")
 	f.IntVar(&replicas, "replicas", 0, "nodes that hold each group (default: all, at most 5)")
 	f.IntVar(&groups, "groups", 1, "shards; can be changed only by kvctl export and import")
+	f.Var(&quota, "quota", quotaUsage)
 	f.StringVar(&r.LeaderZone, "leader-zone", "", "cp: the zone (kvnode --zone) that leaders prefer")
 	f.StringVar(&r.Conflict, "conflict", "", "ap: "+strings.Join(store.PolicyNames, ", ")+" (default lww)")
 	cli.Complete(cmd, "mode", "cp", "ap")
@@ -135,13 +167,21 @@ func checkCreate(cmd *cobra.Command, r *kvpb.CreateKeyspaceRequest, replicas, gr
 	return nil
 }
 
-// checkLeaderZones returns Unsupported if the cluster may have nodes that would ignore a leader zone in a request.
-func checkLeaderZones(ctx context.Context, c localcluster.Cluster) error {
-	t, err := target.Topology(ctx, c)
-	if err != nil || t.Version.Allows(clusterversion.LeaderZone) {
-		return err
+// checkSettings returns Unsupported if the cluster may have nodes that would ignore the leader zone or the quota of a request.
+func checkSettings(ctx context.Context, c localcluster.Cluster, hasZone, hasQuota bool) error {
+	if !hasZone && !hasQuota {
+		return nil
 	}
-	return clusterversion.LeaderZone.Refusal()
+	t, err := target.Topology(ctx, c)
+	switch {
+	case err != nil:
+		return err
+	case hasZone && !t.Version.Allows(clusterversion.LeaderZone):
+		return clusterversion.LeaderZone.Refusal()
+	case hasQuota && !t.Version.Allows(clusterversion.Quotas):
+		return clusterversion.Quotas.Refusal()
+	}
+	return nil
 }
 
 func (cs *Commands) printLeaderZone(k shard.Keyspace) {
@@ -153,6 +193,9 @@ func (cs *Commands) printLeaderZone(k shard.Keyspace) {
 func (cs *Commands) created(k shard.Keyspace) {
 	fmt.Fprintf(cs.ui.Out, "%s keyspace %s: %s, %s on %s\n", cs.ui.Green("✓"), k.Name, k.Mode, format.Count(int(k.Groups), "group"), format.Count(len(k.Members(0)), "node"))
 	cs.printLeaderZone(k)
+	if k.Quota != 0 {
+		fmt.Fprintf(cs.ui.Out, "its quota is %s\n", format.RoundSize(k.Quota))
+	}
 	if k.Mode == store.CP && len(k.Members(0)) == 2 {
 		fmt.Fprintln(cs.ui.Out, "with two replicas every write needs both; with three, one may fail")
 	}
@@ -179,10 +222,10 @@ func (cs *Commands) KeyspaceList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			list := []keyspaceJSON{}
+			list, state := []keyspaceJSON{}, target.ReportedState(ctx, c)
 			for _, k := range t.Keyspaces {
 				if k.ID != store.CatalogKeyspace {
-					list = append(list, keyspaceOf(k))
+					list = append(list, withSizes(k, state))
 				}
 			}
 			return cs.ui.Show(map[string]any{"keyspaces": list}, func() { cs.keyspaceTable(list) })
@@ -195,9 +238,16 @@ func (cs *Commands) keyspaceTable(list []keyspaceJSON) {
 		fmt.Fprintln(cs.ui.Out, "no keyspaces; kvctl keyspace create NAME --mode cp makes one")
 		return
 	}
-	rows := [][]string{{"KEYSPACE", "MODE", "REPLICAS", "GROUPS", "CONFLICT", "W", "DURABILITY"}}
+	rows := [][]string{{"KEYSPACE", "MODE", "REPLICAS", "GROUPS", "CONFLICT", "W", "DURABILITY", "SIZE", "QUOTA"}}
 	for _, k := range list {
-		rows = append(rows, []string{k.Name, k.Mode, strconv.Itoa(k.Replicas), strconv.Itoa(len(k.Groups)), format.Dash(k.Conflict), format.Dash(k.W), format.Dash(k.Durability)})
+		quota := ""
+		if k.Quota != 0 {
+			quota = format.RoundSize(k.Quota)
+		}
+		rows = append(rows, []string{
+			k.Name, k.Mode, strconv.Itoa(k.Replicas), strconv.Itoa(len(k.Groups)), format.Dash(k.Conflict), format.Dash(k.W), format.Dash(k.Durability),
+			sizeCell(k.Size), format.Dash(quota),
+		})
 	}
 	cs.ui.Table(rows)
 }
@@ -216,18 +266,19 @@ func (cs *Commands) keyspaceShowCommand() *cobra.Command {
 			if !ok {
 				return &store.Error{Code: store.NoSuchKeyspace, Keyspace: args[0], Msg: "there is no keyspace " + args[0]}
 			}
-			return cs.ui.Show(keyspaceOf(k), func() { cs.describeKeyspace(k) })
+			sized := withSizes(k, target.ReportedState(ctx, c))
+			return cs.ui.Show(sized, func() { cs.describeKeyspace(k, sized) })
 		}),
 	}
 }
 
-func (cs *Commands) describeKeyspace(k shard.Keyspace) {
-	cs.keyspaceTable([]keyspaceJSON{keyspaceOf(k)})
+func (cs *Commands) describeKeyspace(k shard.Keyspace, sized keyspaceJSON) {
+	cs.keyspaceTable([]keyspaceJSON{sized})
 	cs.printLeaderZone(k)
 	fmt.Fprintln(cs.ui.Out)
-	rows := [][]string{{"GROUP", "NODES"}}
-	for _, g := range keyspaceOf(k).Groups {
-		rows = append(rows, []string{g.ID, strings.Join(g.Members, ",")})
+	rows := [][]string{{"GROUP", "NODES", "SIZE"}}
+	for _, g := range sized.Groups {
+		rows = append(rows, []string{g.ID, strings.Join(g.Members, ","), sizeCell(g.Size)})
 	}
 	cs.ui.Table(rows)
 	fmt.Fprintln(cs.ui.Out)
@@ -284,10 +335,12 @@ func awaitGone(ctx context.Context, c localcluster.Cluster, keyspace string) {
 func (cs *Commands) alterCommand() *cobra.Command {
 	var replicas int
 	var zone string
+	var quota format.Size
 	var patience time.Duration
 	cmd := &cobra.Command{
-		Use: "alter NAME", Short: "change the number of replicas or the leader zone of a keyspace", Args: cli.RangeArgs(1, 1),
+		Use: "alter NAME", Short: "change the number of replicas, the quota or the leader zone of a keyspace", Args: cli.RangeArgs(1, 1),
 		Example: `  kvctl keyspace alter orders --replicas 5
+  kvctl keyspace alter orders --quota 10GiB
   kvctl keyspace alter orders --leader-zone eu-west
   kvctl keyspace alter orders --leader-zone=`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -295,17 +348,18 @@ func (cs *Commands) alterCommand() *cobra.Command {
 			if cmd.Flags().Changed("leader-zone") {
 				r.LeaderZone = &zone
 			}
+			if cmd.Flags().Changed("quota") {
+				r.QuotaBytes = new(uint64(quota))
+			}
 			switch resize := cmd.Flags().Changed("replicas"); {
-			case !resize && r.LeaderZone == nil:
-				return cli.Invalid("nothing to change", "--replicas 3, or --leader-zone ZONE")
+			case !resize && r.LeaderZone == nil && r.QuotaBytes == nil:
+				return cli.Invalid("nothing to change", "--replicas 3, --quota 10GiB, or --leader-zone ZONE")
 			case resize && replicas < 1:
 				return &store.Error{Code: store.Invalid, Keyspace: args[0], Msg: fmt.Sprintf("%d replicas: there must be at least 1", replicas), Try: "--replicas 3"}
 			}
 			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
-				if r.LeaderZone != nil {
-					if err := checkLeaderZones(ctx, c); err != nil {
-						return err
-					}
+				if err := checkSettings(ctx, c, r.LeaderZone != nil, r.QuotaBytes != nil); err != nil {
+					return err
 				}
 				resp, err := target.CallAny(ctx, c, kvpb.AdminClient.AlterKeyspace, r)
 				if err != nil {
@@ -315,7 +369,7 @@ func (cs *Commands) alterCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if r.Replicas > 0 { // the leader zone may be changed while a zone is down
+				if r.Replicas > 0 { // the other settings may be changed while nodes are down
 					if err := target.AwaitServing(ctx, c, k); err != nil {
 						return err
 					}
@@ -325,6 +379,7 @@ func (cs *Commands) alterCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().IntVar(&replicas, "replicas", 0, "number of replicas of each group")
+	cmd.Flags().Var(&quota, "quota", quotaUsage)
 	cmd.Flags().StringVar(&zone, "leader-zone", "", "cp: the zone (kvnode --zone) that leaders prefer; empty for none")
 	cmd.Flags().DurationVar(&patience, "timeout", time.Minute, "how long to wait; the change continues after that")
 	return cmd

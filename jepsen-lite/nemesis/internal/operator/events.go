@@ -43,6 +43,7 @@ var events = []event{
 	{"drain", Harmless, (*Operator).drain},
 	{"alter", Harmless, (*Operator).alter},
 	{"leader-zone", Harmless, (*Operator).setLeaderZone},
+	{"quota", Harmless, (*Operator).setQuota},
 	{"pause", Harmless, (*Operator).pause},
 	{Upgrade, Harmless, (*Operator).upgrade},
 	{"backup", Harmless, (*Operator).saveBackup},
@@ -163,6 +164,16 @@ func (o *Operator) setLeaderZone(ctx context.Context, r *rand.Rand) {
 		if k, ok := state.Keyspace(name); ok && k.Mode == store.CP.String() {
 			_ = o.kvctl(ctx, "keyspace alter %s --leader-zone=%s --timeout %v", name, pick(r, zones), patience(r))
 		}
+	}
+}
+
+// setQuota gives a keyspace a small quota for a moment, and then one that it does not reach.
+func (o *Operator) setQuota(ctx context.Context, r *rand.Rand) {
+	const alter = "keyspace alter %s --quota %s --timeout %v"
+	name := pick(r, o.cfg.Keyspaces)
+	_ = o.kvctl(ctx, alter, name, pick(r, []string{"1B", "256B", "4KiB"}), patience(r))
+	if sleep.For(ctx, time.Second+Moment(r)) == nil {
+		_ = o.kvctl(ctx, alter, name, "1GiB", patience(r))
 	}
 }
 

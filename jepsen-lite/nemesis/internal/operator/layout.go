@@ -50,7 +50,10 @@ func (l layout) nextChange(state clusterstate.State) string {
 		return "cluster add --timeout " + adviceTimeout
 	}
 	for _, want := range l.keyspaces {
-		if k, ok := state.Keyspace(want.Name); ok && k.Replicas != want.Replicas {
+		switch k, ok := state.Keyspace(want.Name); {
+		case ok && k.Quota != want.Quota:
+			return fmt.Sprintf("keyspace alter %s --quota %d --timeout %s", k.Name, want.Quota, adviceTimeout)
+		case ok && k.Replicas != want.Replicas:
 			return fmt.Sprintf("keyspace alter %s --replicas %d --timeout %s", k.Name, want.Replicas, adviceTimeout)
 		}
 	}

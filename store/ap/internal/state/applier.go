@@ -35,6 +35,7 @@ type Config struct {
 	Policy         store.Policy
 	Durability     store.Durability
 	LogBytes       uint64
+	LogBudget      *LogBudget
 	ManyGroupDeps  func() bool
 	CompactActors  func() bool
 	Engine, Memory *engine.Engine
@@ -65,6 +66,7 @@ type Applier struct {
 	stopped chan struct{}     // closed when no more work is taken
 
 	// Only the goroutine of Run uses these.
+	log      logAccount
 	state    *state
 	departed bool // the replica has left
 }
@@ -99,6 +101,8 @@ func Open(cfg Config) (_ *Applier, err error) {
 func (a *Applier) Run(ctx context.Context, parts ...func(context.Context)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	a.log.open(a.cfg.LogBudget)
+	defer a.log.close()
 	a.publish()
 	if a.Tracker.Emptied {
 		a.cfg.Emptied(a.held.Load().sum())
@@ -107,6 +111,7 @@ func (a *Applier) Run(ctx context.Context, parts ...func(context.Context)) error
 		a.cfg.Ready()
 	}
 	var running sync.WaitGroup
+	running.Go(a.countKeys)
 	for _, part := range parts {
 		running.Go(func() { part(ctx) })
 	}

@@ -147,11 +147,14 @@ func (s *state) append(raw, siblingsRow []byte, links []engine.Link) error {
 // trim cuts the log if this commit has passed a place for a cut, or if there may be new
 // acknowledgements.
 func (a *Applier) trim(g *group) (bool, error) {
+	defer a.log.charge(&a.state.journal)
+	keep, limit, cutEvery := a.log.bounds(&a.state.journal, a.cfg.LogBytes, g.idle)
+	a.state.cutEvery = cutEvery
 	if len(a.state.cuts) == 0 || !g.idle && a.state.last().position+uint64(g.applied) <= a.state.position {
 		return false, nil
 	}
 	peers := a.Tracker.Current().Peers
-	return a.state.trim(a.cfg.LogBytes/keepPart, a.cfg.LogBytes, func(v *causal.History) bool { return a.Tracker.Acks.IncludeAll(peers, v) })
+	return a.state.trim(keep, limit, func(v *causal.History) bool { return a.Tracker.Acks.IncludeAll(peers, v) })
 }
 
 // trim cuts off the beginning of the log. It drops entries that every member holds, except for the

@@ -109,6 +109,7 @@ func (s *state) store(key string, before, siblings []causal.Sibling, value engin
 	if !ok {
 		was, _ = s.cache.Get(key)
 	}
+	s.size.Add(key, -was.liveBytes(len(key)))
 	if was.linked != (engine.ValueID{}) {
 		s.values.Release(s.batch, was.linked, was.size)
 		was.size = siblingCost
@@ -122,7 +123,9 @@ func (s *state) store(key string, before, siblings []causal.Sibling, value engin
 		return
 	}
 	s.row = codec.AppendSiblings(s.row[:0], siblings)
-	s.pending[key] = cached{siblings: siblings, size: len(s.row), linked: value}
+	now := cached{siblings: siblings, size: len(s.row), linked: value}
+	s.pending[key] = now
+	s.size.Add(key, now.liveBytes(len(key)))
 	if value != (engine.ValueID{}) {
 		s.values.Claim(s.batch, value)
 		s.batch.SetLinked(keyRow(key), s.row, siblingValues.Links(s.row, value.Index))

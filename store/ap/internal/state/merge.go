@@ -213,6 +213,7 @@ func (s *state) install(of Summary, sync bool) error {
 		if s.batch.Len() < installBytes {
 			continue
 		}
+		s.size.Save(s.batch)
 		if err := s.batch.Commit(false); err != nil {
 			return err
 		}

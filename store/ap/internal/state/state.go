@@ -72,6 +72,7 @@ const milestone = 64
 type state struct {
 	space  *engine.Space
 	values *engine.Values
+	size   *engine.Tally // of the keys
 	vector *causal.History
 	// removed covers every write that has left no sibling of its own, such as a delete. If removedShared
 	// is set, a view refers to it, and it must be copied before a change.
@@ -109,6 +110,9 @@ func load(space *engine.Space, cutEvery, grace uint64, compact func() bool) (*st
 	}
 	self, found, err := space.Get([]byte{rowSelf})
 	if err != nil {
+		return nil, err
+	}
+	if s.size, err = space.Tally([]byte{rowKey}, storedLiveBytes); err != nil {
 		return nil, err
 	}
 	if s.values, err = space.Values(); err != nil {
@@ -238,6 +242,7 @@ func (s *state) seal() error {
 	}
 	s.batch.Set([]byte{rowSelf}, row)
 	s.writeLog()
+	s.size.Save(s.batch)
 	return nil
 }
 

@@ -71,6 +71,7 @@ func (t *tx) commit() error {
 	t.commitLeases(b)
 	t.commitChanges(b)
 	t.s.setRow(b, keyState, "", t.s.meta)
+	t.s.size.Save(b)
 	if err := b.Commit(false); err != nil {
 		return err
 	}
@@ -232,6 +233,7 @@ func (t *tx) remove(key string, revision uint64, expired bool) *logpb.StepAnswer
 	t.detach(was.lease, key)
 	t.release(was)
 	t.records[key] = written{}
+	t.s.size.Add(key, -was.liveBytes(len(key)))
 	if t.deleted[key] = recordOverhead; !was.linked() {
 		t.deleted[key] += was.size
 	}

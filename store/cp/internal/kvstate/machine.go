@@ -49,7 +49,7 @@ type Machine struct {
 	writing chan struct{} // held while the state or the view changes; a mutex would block virtual time
 	broken  bool          // a change has failed, so state may be ahead of the rows; guarded by writing
 	cut     atomic.Uint64 // entries below this index are applied and have left the log
-	sweep   chan struct{} // has room for one; filled when the log or the history was cut
+	sweep   chan struct{} // has room for one; filled when the log or the history was cut, or the state replaced
 
 	readers sync.WaitGroup // calls that have entered, so that the engine is not closed before they end
 	mu      sync.Mutex     // orders Enter and Close
@@ -125,6 +125,7 @@ func (m *Machine) apply(entries []raftgroup.Entry) ([]any, error) {
 			}
 			if changes = append(changes, own...); s.meta.Epoch != epoch {
 				m.expiry.reset(s)
+				wake.Notify(m.sweep)
 				since, changes = s.meta.Revision, nil
 			}
 			answers[i], tx = []*logpb.Answer{answer}, s.begin()

@@ -86,6 +86,7 @@ func (t *tx) removeRange(r *rowRange, budget uint64) (n uint64) {
 			t.detach(was.lease, string(key))
 		}
 		t.release(was)
+		t.s.size.Add(string(key), -was.liveBytes(len(key)))
 		t.s.index.forget(string(key)) // no other command follows before the commit
 		n++
 	}

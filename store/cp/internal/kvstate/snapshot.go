@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
@@ -172,6 +173,7 @@ func (m *Machine) Restore(source io.Reader) error {
 			return err
 		}
 		m.expiry.reset(m.state)
+		wake.Notify(m.sweep)
 		if m.Current() != nil {
 			m.publish(m.state.view())
 		}
@@ -202,6 +204,7 @@ func (s *state) switchTo(next *state, meta *logpb.State, b *engine.Batch, sync b
 	b.Set(next.key(keyState, nil), encode(meta))
 	b.Set([]byte(keyGeneration), binary.BigEndian.AppendUint64(nil, next.gen))
 	b.DeleteRange(s.prefix(s.gen), s.prefix(s.gen+1))
+	s.size.Reset(b, next.key(keyRecord, nil))
 	s.values.ReleaseAll(b) // the rows of the next generation have no links
 	if err := b.Commit(sync); err != nil {
 		return err

@@ -51,7 +51,8 @@ type state struct {
 	leases   map[uint64]*logpb.Lease
 	deps     token.Deps // meta.Deps, decoded
 	index    keyIndex
-	counts   counts // views use it, too
+	size     *engine.Tally // of the records
+	counts   counts        // views use it, too
 }
 
 // loadState reads the current generation, and deletes the others, which an interrupted restore may
@@ -71,6 +72,9 @@ func loadState(e *engine.Engine, group store.GroupID) (*state, error) {
 		s.gen = binary.BigEndian.Uint64(b)
 	}
 	if err := s.load(); err != nil {
+		return nil, err
+	}
+	if s.size, err = space.Tally(s.key(keyRecord, nil), storedLiveBytes); err != nil {
 		return nil, err
 	}
 	sweep := space.Batch()

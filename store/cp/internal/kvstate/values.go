@@ -169,8 +169,8 @@ func (m *Machine) LogCut(below uint64) {
 }
 
 // Tidy lets the engine free space, until ctx ends or the storage fails. It deletes the large values that
-// neither the log nor the state needs, and replaces the view of an idle state. It must run between Start
-// and Close.
+// neither the log nor the state needs, and replaces the view of an idle state. It also counts the records if
+// their size is unknown. It must run between Start and Close.
 func (m *Machine) Tidy(ctx context.Context) error {
 	for {
 		switch err := m.change(m.tidy); {
@@ -200,6 +200,9 @@ func (m *Machine) tidy() error {
 	done, err := m.state.releaseReplaced()
 	if done && err == nil {
 		done, err = m.state.values.Sweep(m.cut.Load())
+	}
+	if done && err == nil {
+		done, err = m.state.size.Count()
 	}
 	if !done {
 		wake.Notify(m.sweep)

@@ -97,6 +97,7 @@ func (w *writer) write(x keyWrite, was recordMeta, v value) *logpb.StepAnswer {
 		next.CreateRevision = was.created
 	}
 	w.records[key] = written{next, v.id}
+	w.s.size.Add(key, len(key)+len(v.bytes)-was.liveBytes(len(key)))
 	w.shared.addEvent(w.revision, v)
 	w.changed(w.revision, &logpb.ChangeEvent{Key: key, Value: v.bytes, Replaced: was.modified, Version: next.Version, Lease: lease})
 	return &logpb.StepAnswer{Found: was.exists(), Revision: w.revision, Replaced: was.modified}

@@ -226,7 +226,7 @@ func (a *Server) unfitNodes(ctx context.Context) (unfit []string) {
 }
 
 func specOf(r *kvpb.CreateKeyspaceRequest) (catalog.Spec, error) {
-	s := catalog.Spec{Name: r.Name, Replicas: int(r.Replicas), Groups: int(r.Groups), LeaderZone: r.LeaderZone}
+	s := catalog.Spec{Name: r.Name, Replicas: int(r.Replicas), Groups: int(r.Groups), LeaderZone: r.LeaderZone, Quota: r.QuotaBytes}
 	var err error
 	if s.Mode, err = store.ParseMode(r.Mode); err != nil {
 		return s, err
@@ -273,9 +273,9 @@ func (a *Server) serves(ctx context.Context, member string, groups []store.Group
 }
 
 // AlterKeyspace changes the number of replicas of a keyspace and returns when its groups have that
-// many. The change is completed even if the caller does not wait. A leader zone is only recorded.
+// many. The change is completed even if the caller does not wait. A leader zone and a quota are only recorded.
 func (a *Server) AlterKeyspace(ctx context.Context, r *kvpb.AlterKeyspaceRequest) (*kvpb.AlterKeyspaceResponse, error) {
-	k, err := a.cfg.Catalog.AlterKeyspace(ctx, r.Name, int(r.Replicas), r.LeaderZone)
+	k, err := a.cfg.Catalog.AlterKeyspace(ctx, r.Name, int(r.Replicas), r.LeaderZone, r.QuotaBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ func (c *Catalog) Manifest() *logpb.BackupManifest {
 		if backup.IsStaging(k.Name) {
 			continue
 		}
-		saved := &logpb.BackupKeyspace{Id: k.ID, Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: uint32(k.Replicas), LeaderZone: k.LeaderZone}
+		saved := &logpb.BackupKeyspace{Id: k.ID, Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: uint32(k.Replicas), LeaderZone: k.LeaderZone, QuotaBytes: k.Quota}
 		if k.Mode == store.AP {
 			saved.Conflict, saved.W, saved.Durability = k.Policy.String(), k.W.String(), k.Durability.String()
 		}

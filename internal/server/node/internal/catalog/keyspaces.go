@@ -38,6 +38,7 @@ type Spec struct {
 	W          store.W
 	Durability store.Durability
 	LeaderZone string
+	Quota      uint64
 }
 
 // CreateKeyspace chooses nodes for the groups and records the keyspace. It returns when a majority
@@ -55,6 +56,9 @@ func (c *Catalog) CreateKeyspace(ctx context.Context, s Spec, alive func(node st
 	if err := c.checkLeaderZone(ctx, s.Name, s.Mode, s.LeaderZone); err != nil {
 		return shard.Keyspace{}, err
 	}
+	if err := c.checkQuota(ctx, s.Quota); err != nil {
+		return shard.Keyspace{}, err
+	}
 	placement, err := shard.Place(t, alive, s.Replicas, s.Groups, s.LeaderZone)
 	if err != nil {
 		return shard.Keyspace{}, err
@@ -64,7 +68,7 @@ func (c *Catalog) CreateKeyspace(ctx context.Context, s Spec, alive func(node st
 		return shard.Keyspace{}, err
 	}
 	k := shard.Keyspace{
-		ID: id, Name: s.Name, Mode: s.Mode, Groups: uint32(s.Groups), LeaderZone: s.LeaderZone,
+		ID: id, Name: s.Name, Mode: s.Mode, Groups: uint32(s.Groups), LeaderZone: s.LeaderZone, Quota: s.Quota,
 		Policy: s.Policy, W: s.W, Durability: s.Durability, Placement: placement, Replicas: s.Replicas,
 	}
 	if nameUsed && k.Mode == store.CP {
@@ -185,13 +189,24 @@ func (c *Catalog) checkLeaderZone(ctx context.Context, keyspace string, mode sto
 	return &store.Error{Code: store.Invalid, Keyspace: keyspace, Msg: fmt.Sprintf("no node is in the zone %.64q", zone), Try: try}
 }
 
+// checkQuota returns Unsupported for a quota other than 0 if some node may not enforce it.
+func (c *Catalog) checkQuota(ctx context.Context, quota uint64) error {
+	if quota == 0 {
+		return nil
+	}
+	if allowed, err := c.Allows(ctx, clusterversion.Quotas); err != nil || allowed {
+		return err
+	}
+	return clusterversion.Quotas.Refusal()
+}
+
 // AlterKeyspace records how many members each group of a keyspace should have. The catalog's leader
-// then plans the changes, one member of a group at a time. If leaderZone is not nil, it is recorded too,
+// then plans the changes, one member of a group at a time. If leaderZone or quota is not nil, it is recorded too,
 // and replicas may be 0 to keep their number.
-func (c *Catalog) AlterKeyspace(ctx context.Context, name string, replicas int, leaderZone *string) (shard.Keyspace, error) {
+func (c *Catalog) AlterKeyspace(ctx context.Context, name string, replicas int, leaderZone *string, quota *uint64) (shard.Keyspace, error) {
 	return c.changeKeyspace(ctx, name, func(k *shard.Keyspace) (bool, error) {
 		before := *k
-		if replicas != 0 || leaderZone == nil {
+		if replicas != 0 || leaderZone == nil && quota == nil {
 			if err := c.checkAlter(*k, replicas); err != nil {
 				return false, err
 			}
@@ -203,7 +218,13 @@ func (c *Catalog) AlterKeyspace(ctx context.Context, name string, replicas int, 
 			}
 			k.LeaderZone = *leaderZone
 		}
-		return k.Replicas != before.Replicas || k.LeaderZone != before.LeaderZone, nil
+		if quota != nil {
+			if err := c.checkQuota(ctx, *quota); err != nil {
+				return false, err
+			}
+			k.Quota = *quota
+		}
+		return k.Replicas != before.Replicas || k.LeaderZone != before.LeaderZone || k.Quota != before.Quota, nil
 	})
 }
 
@@ -368,7 +389,7 @@ func decodeKeyspace(b []byte) (shard.Keyspace, error) {
 	if err := proto.Unmarshal(b, r); err != nil {
 		return shard.Keyspace{}, err
 	}
-	k := shard.Keyspace{ID: r.Id, Name: r.Name, Groups: r.Groups, Replicas: int(r.Replicas), FirstRevision: r.FirstRevision, LeaderZone: r.LeaderZone}
+	k := shard.Keyspace{ID: r.Id, Name: r.Name, Groups: r.Groups, Replicas: int(r.Replicas), FirstRevision: r.FirstRevision, LeaderZone: r.LeaderZone, Quota: r.QuotaBytes}
 	for _, g := range r.Placement {
 		k.Placement = append(k.Placement, g.Members)
 		k.Moves = append(k.Moves, shard.Move{
@@ -389,7 +410,7 @@ func decodeKeyspace(b []byte) (shard.Keyspace, error) {
 func encodeKeyspace(k shard.Keyspace) ([]byte, error) {
 	r := &logpb.CatalogKeyspace{
 		Id: k.ID, Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: uint32(k.Replicas), FirstRevision: k.FirstRevision,
-		LeaderZone: k.LeaderZone,
+		LeaderZone: k.LeaderZone, QuotaBytes: k.Quota,
 	}
 	if k.Mode == store.AP {
 		r.Conflict, r.W, r.Durability = k.Policy.String(), k.W.String(), k.Durability.String()

@@ -52,6 +52,7 @@ type Config struct {
 	Health   func() gateway.Health
 	APHealth func() gateway.Health
 	Metrics  http.Handler
+	Profiles http.Handler // may be nil
 	// Limited is called when a connection is closed or refused because of a limit.
 	Limited func(limit, remote string)
 	Logger  *slog.Logger
@@ -183,12 +184,12 @@ func (s *Servers) AdminAddr() string {
 	return s.reachable(s.admin)
 }
 
-// ServeAdmin serves health and metrics over HTTP until ctx ends. The node goes on if that fails.
+// ServeAdmin serves health, metrics and profiles over HTTP until ctx ends. The node goes on if that fails.
 func (s *Servers) ServeAdmin(ctx context.Context) error {
 	if s.admin == nil {
 		return nil
 	}
-	w := gateway.Watched{Health: s.cfg.Health, APHealth: s.cfg.APHealth, Metrics: s.forCertified(s.cfg.Metrics)}
+	w := gateway.Watched{Health: s.cfg.Health, APHealth: s.cfg.APHealth, Metrics: s.forCertified(s.cfg.Metrics), Profiles: http.HandlerFunc(s.serveProfile)}
 	return s.serveHTTP(ctx, s.admin, w.Handler(), "the admin address")
 }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap"
 	"github.com/dialkv/dialkv/store/cp"
 )
 
@@ -45,6 +46,7 @@ type Config struct {
 	MemTable   uint64           // bytes, of the engine in memory
 	Recent     *recent.Budget   // for the indexes and caches of keys; may be nil
 	CausalLog  uint64           // bytes, of the log of an ap group
+	MemoryLogs *ap.LogBudget    // for all groups with durability memory; may be nil
 	Clock      func() time.Time // the wall clock
 
 	// Manage runs beside each open replica, except that of the catalog, until ctx ends.

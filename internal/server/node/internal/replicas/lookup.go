@@ -180,7 +180,9 @@ func (h *Host) Statuses(t shard.Topology) (list []*kvpb.ReplicaStatus) {
 	for _, run := range h.list() {
 		if r, ok := run.replica(); ok {
 			k, _ := t.KeyspaceByID(run.id.Keyspace)
-			list = append(list, ToStatus(cmp.Or(k.Name, run.keyspace.Name), r.Status()))
+			status := ToStatus(cmp.Or(k.Name, run.keyspace.Name), r.Status())
+			status.SizeBytes, status.QuotaBytes = new(r.Size()), k.Quota
+			list = append(list, status)
 		}
 	}
 	return list

@@ -22,6 +22,7 @@ type Replica interface {
 	rpc.Replica
 	rpc.PeerReplica
 	Peek(key string) ([]store.Item, error)
+	Size() uint64
 	inspect(id store.GroupID, key string) (*kvpb.InspectResponse, error)
 	// The rest is for dependencies between groups: see package sessions.
 	Deps() token.Deps
@@ -102,6 +103,7 @@ func (h *Host) openReplica(id store.GroupID, k shard.Keyspace, p *pacer) (Replic
 		LogBytes: h.cfg.CausalLog, Recent: h.cfg.Recent, Rounds: &h.rounds, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 	}
 	if k.Durability == store.Memory {
+		cfg.LogBudget = h.cfg.MemoryLogs
 		var err error
 		if cfg.Memory, err = h.memory.get(h.cfg.MemTable, h.cfg.Engine.ChecksCaches()); err != nil {
 			return nil, err

@@ -173,6 +173,12 @@ func (g *copyGuard) setPhase(phase copyPhase) {
 	g.phase = phase
 }
 
+func (g *copyGuard) isComplete() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.phase == complete
+}
+
 // lacksSpace reports whether the replica was stopped, and is still to join its group.
 func (g *copyGuard) lacksSpace() bool {
 	g.mu.Lock()
