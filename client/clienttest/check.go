@@ -50,7 +50,7 @@ func (c *Cluster) Violation(claim string, keyspaces ...string) string {
 	switch {
 	case result.Verdict == check.Fail:
 		// The numbers of operations refer to a history that the test never sees.
-		hasNumbers := func(line string) bool { return strings.Contains(line, " (operations ") }
+		hasNumbers := func(line string) bool { return strings.HasPrefix(line, "Operation") }
 		lines := result.Explanation.Lines
 		return strings.Join(append(lines[:1], slices.DeleteFunc(lines[1:], hasNumbers)...), "\n")
 	case reason != "":
