@@ -67,9 +67,9 @@ func TestGradeRejectsCopiedHomework(t *testing.T) {
 			t.Errorf("%s%s", stdout, stderr)
 		}
 	})
-	const want = "\uFEFFfile,student,challenge,result,points,reason,total\n" +
-		"ada.json,Ada,mine,solved,1,You have reached the goal.,1\n" +
-		"bob.json,Bob,mine,rejected,0,the attempt is not for this student's variant; it may be a copy,0\n"
+	const want = "\uFEFFfile,student,challenge,result,points,reason,total,student_text\n" +
+		"ada.json,Ada,mine,solved,1,You have reached the goal.,1,'Ada\n" +
+		"bob.json,Bob,mine,rejected,0,the attempt is not for this student's variant; it may be a copy,0,'Bob\n"
 	if text, err := os.ReadFile(csv); err != nil || string(text) != want {
 		t.Errorf("%v\n%s", err, text)
 	}
@@ -101,9 +101,9 @@ func TestGradeComparesWithTheRoster(t *testing.T) {
 	}
 	for _, want := range []string{
 		"read as windows-1252", "students in lines 2 to 4", "bob.json: the student 1020 is not on the roster", "1002: missing",
-		"reason,total,roster\n", "ada.json,1001,stale-read,not tried,0,,0,1001\n",
-		"bob.json,1020,stale-read,not tried,0,The student is not on the roster.,0,\n",
-		"\n,'=1003\uFFFD,,missing,0,no file has the student in line 4 of the roster,0,'=1003\uFFFD\n",
+		"reason,total,roster,student_text\n", "ada.json,1001,stale-read,not tried,0,,0,1001,'1001\n",
+		"bob.json,1020,stale-read,not tried,0,The student is not on the roster.,0,,'1020\n",
+		"\n,'=1003\uFFFD,,missing,0,no file has the student in line 4 of the roster,0,'=1003\uFFFD,'=1003\uFFFD\n",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is not in\n%s", want, out)

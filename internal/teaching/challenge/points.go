@@ -1,6 +1,7 @@
 package challenge
 
 import (
+	"cmp"
 	"encoding/csv"
 	"io"
 	"slices"
@@ -14,7 +15,7 @@ import (
 func (r *Report) addTotals() {
 	byStudent := map[string][]*Student{}
 	for _, s := range r.Students {
-		if s.ID != "" {
+		if s.ID = foldCase(s.ID); s.ID != "" {
 			byStudent[s.ID] = append(byStudent[s.ID], s)
 		} else {
 			addTotal([]*Student{s}, r.Challenges)
@@ -68,14 +69,15 @@ func countOnce(files []*Student, challenge string) Status {
 
 // WriteCSV writes a line for each row. It begins with a byte-order mark, without which Excel does not read
 // UTF-8. The points of a grader error are empty, and not 0. A total stands in the first line of its file,
-// in a column of its own, so that the sum of either column is right. With a roster, a last column names the
-// student as the roster does.
+// in a column of its own, so that the sum of either column is right. With a roster, a further column names the
+// student as the roster does. The last column repeats the student after an apostrophe, so that a spreadsheet does
+// not take 0012345 for a number or 2023/04 for a date.
 func (r *Report) WriteCSV(out io.Writer) error {
 	if _, err := io.WriteString(out, "\uFEFF"); err != nil {
 		return err
 	}
 	pointsOf := map[Status]string{Solved: "1", NotSolved: "0", NotTried: "0", Rejected: "0", Missing: "0"}
-	lines := [][]string{{"file", "student", "challenge", "result", "points", "reason", "total", "roster"}}
+	lines := [][]string{{"file", "student", "challenge", "result", "points", "reason", "total", "roster", "student_text"}}
 	for _, s := range r.Students {
 		for i, row := range s.Rows {
 			points, reason, total := pointsOf[row.Status], row.Reason, ""
@@ -90,14 +92,22 @@ func (r *Report) WriteCSV(out io.Writer) error {
 			}
 			lines = append(lines, []string{
 				format.Cell(s.File), format.Cell(s.Name), format.Cell(row.Challenge),
-				string(row.Status), points, format.Cell(reason), total, format.Cell(s.Roster),
+				string(row.Status), points, format.Cell(reason), total, format.Cell(s.Roster), textCell(cmp.Or(s.Roster, s.Name)),
 			})
 		}
 	}
 	if !r.HasRoster() {
 		for i, line := range lines {
-			lines[i] = line[:len(line)-1]
+			lines[i] = slices.Delete(line, len(line)-2, len(line)-1)
 		}
 	}
 	return csv.NewWriter(out).WriteAll(lines)
+}
+
+// textCell returns a cell that a spreadsheet keeps as text.
+func textCell(text string) string {
+	if text == "" {
+		return ""
+	}
+	return format.Cell("'" + text)
 }

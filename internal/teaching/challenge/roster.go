@@ -17,15 +17,6 @@ type RosterRow struct {
 	Cells []string
 }
 
-// maxHeading is the number of rows at the top of a roster that can be titles and headers.
-const maxHeading = 10
-
-// headerWords identify a header, in a roster whose students have no numbers.
-var headerWords = []string{
-	"name", "names", "firstname", "lastname", "surname", "student", "students", "username", "login", "email", "id",
-	"vorname", "nachname", "nom", "nombre", "nome", "naam",
-}
-
 // entry is a row of a roster, with the files that belong to it.
 type entry struct {
 	RosterRow
@@ -37,6 +28,7 @@ type entry struct {
 type part struct {
 	column int
 	words  []string
+	forms  []string // see compactForms
 }
 
 // HasRoster reports whether the files were compared with a roster.
@@ -71,7 +63,8 @@ func (r *Report) applyRoster(rows []RosterRow) error {
 	return nil
 }
 
-// newEntries returns the entries of a roster, without comments, repeated rows and rows that have no words.
+// newEntries returns the entries of a roster, without comments and rows that have no words. It drops a repeated
+// row only if that is a header or has an identifier, because two students can have the same name.
 func newEntries(rows []RosterRow) (entries []*entry) {
 	seen := map[string]bool{}
 	for _, row := range rows {
@@ -92,14 +85,14 @@ func newEntries(rows []RosterRow) (entries []*entry) {
 			continue
 		}
 		slices.SortStableFunc(e.parts, func(a, b part) int { return len(b.words) - len(a.words) })
-		entries, seen[key] = append(entries, e), true
+		entries, seen[key] = append(entries, e), slices.ContainsFunc(row.Cells, isIdentifier) || e.isHeader(nil)
 	}
 	return entries
 }
 
 func (e *entry) addPart(column int, text string) {
 	if words := wordsOf(text); len(words) > 0 {
-		e.parts = append(e.parts, part{column, words})
+		e.parts = append(e.parts, part{column, words, compactForms(text)})
 	}
 }
 
@@ -109,9 +102,8 @@ var groupedNumber = regexp.MustCompile(`^\d{1,3}([,.' ]\d{3})+$`)
 // wordsOf returns the words and numbers in a text. It drops leading zeros and thousands separators, because
 // spreadsheets change them.
 func wordsOf(text string) (words []string) {
-	separates := func(r rune) bool { return !unicode.In(r, unicode.Letter, unicode.Mark, unicode.Number) }
 	text = studentID(text)
-	fields := strings.FieldsFunc(text, separates)
+	fields := strings.FieldsFunc(text, separatesWords)
 	if groupedNumber.MatchString(text) {
 		fields = []string{strings.Join(fields, "")}
 	}
@@ -119,6 +111,9 @@ func wordsOf(text string) (words []string) {
 		if word = strings.TrimLeft(word, "0"); word != "" {
 			words = append(words, word)
 		}
+	}
+	if len(words) == 0 && len(fields) > 0 {
+		return []string{"0"}
 	}
 	return words
 }
@@ -148,15 +143,22 @@ func assignFiles(files []*Student, entries []*entry) (usual []int) {
 		}
 		var found []*entry
 		words := wordsOf(s.ID)
+		match := func(e *entry) []int { return e.match(words) }
+		differs := func(e *entry) bool { return match(e) == nil }
 		if len(words) > 0 {
-			found = slices.DeleteFunc(slices.Clone(byWord[words[0]]), func(e *entry) bool { return e.match(words) == nil })
+			found = slices.DeleteFunc(slices.Clone(byWord[words[0]]), differs)
+		}
+		if len(found) == 0 { // only now, so that Weiß and Weiss can be two students
+			name := compact(s.ID)
+			match = func(e *entry) []int { return e.matchCompact(name, nil) }
+			found = slices.DeleteFunc(slices.Clone(entries), differs)
 		}
 		if found = preferExact(found, words); len(found) != 1 {
 			s.RosterProblem = rosterProblem(found)
 			continue
 		}
 		found[0].files = append(found[0].files, s)
-		columns := found[0].match(words)
+		columns := match(found[0])
 		if uses[fmt.Sprint(columns)]++; uses[fmt.Sprint(columns)] > uses[fmt.Sprint(usual)] {
 			usual = columns
 		}
@@ -239,52 +241,4 @@ func (e *entry) text(columns []int) string {
 		}
 	}
 	return strings.Join(fields, " ")
-}
-
-// countHeadings returns the number of titles and headers at the top of a roster. The columns name the students.
-// A row that is in doubt is a student, because a teacher notices a needless row sooner than an absent one.
-func countHeadings(entries []*entry, columns []int) (n int) {
-	label := func(e *entry) string { return e.text(columns) }
-	whole := func(e *entry) string { return strings.Join(e.Cells, " ") }
-	for i, e := range entries[:min(len(entries), maxHeading)] {
-		if len(e.files) > 0 {
-			break
-		}
-		isFull := i+1 < len(entries) && len(e.Cells) >= len(entries[i+1].Cells)
-		isHeader := hasHeaderWord(label(e)) || lacksIdentifier(entries[i:], label) || isFull && lacksIdentifier(entries[i:], whole)
-		// Canvas puts a row with the maximum scores below the header.
-		if isHeader && onlyTitlesAbove(entries, i, n) || studentID(e.Cells[0]) == "points possible" {
-			n = i + 1
-		}
-	}
-	return n
-}
-
-// onlyTitlesAbove reports whether the rows above entries[i] can be titles. The first n rows are known to be no
-// students. A title is narrower than a header. In a list with one column, a blank line follows the titles.
-func onlyTitlesAbove(entries []*entry, i, n int) bool {
-	e := entries[i]
-	if len(e.Cells) == 1 && i > n && entries[i-1].Line+1 == e.Line {
-		return false
-	}
-	return !slices.ContainsFunc(entries[:i], func(above *entry) bool { return len(above.Cells) >= max(2, len(e.Cells)) })
-}
-
-func hasHeaderWord(text string) bool {
-	return !isIdentifier(text) && slices.ContainsFunc(wordsOf(text), func(word string) bool { return slices.Contains(headerWords, word) })
-}
-
-// lacksIdentifier reports whether the first entry has a text without an identifier, although at least three
-// quarters of the other texts have one.
-func lacksIdentifier(entries []*entry, text func(*entry) string) bool {
-	with, other := 0, 0
-	for _, e := range entries[1:] {
-		if t := text(e); isIdentifier(t) {
-			with++
-		} else if t != "" {
-			other++
-		}
-	}
-	first := text(entries[0])
-	return first != "" && !isIdentifier(first) && with > 0 && with >= 3*other
 }

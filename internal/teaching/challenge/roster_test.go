@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode"
 )
 
 // withRoster returns the report for files with some names. Slashes separate the rows of the roster, and
@@ -88,5 +89,58 @@ func TestFilesOfOneRowHaveOneTotal(t *testing.T) {
 	}
 	if !slices.Equal(totals, []int{1, 1, -1}) {
 		t.Errorf("totals %v", totals)
+	}
+}
+
+func TestRosterLosesNoStudent(t *testing.T) {
+	for _, c := range []struct{ first, others string }{
+		{"Mira Holt;mholt", "Jon;jvale2/Tess;tarden7/Omar;ofinch3"},
+		{"Mira Holt;pending", "Jon;1001/Tess;1002"},
+		{"Mira Holt/Kim Nome;knome", "Jon;jvale2"},
+		{"Nome;1000", "Jon;1001"},
+		{"guest", "1001/1002/1003"},
+		{"000", "1001/1002"},
+		{"Sam Kim/Sam Kim", "Jon"},
+	} {
+		roster := c.first + "/" + c.others
+		for _, name := range strings.FieldsFunc(c.others, func(r rune) bool { return r == ';' || r == '/' }) {
+			if got, want := len(withRoster(t, roster, name).Students), strings.Count(roster, "/")+1; got != want {
+				t.Errorf("%s with a file of %s: %d students, want %d", roster, name, got, want)
+			}
+		}
+	}
+}
+
+func TestMatchingIgnoresCaseAndPunctuation(t *testing.T) {
+	for _, pair := range [][2]string{
+		{"Νίκος Παππάς", "ΝΙΚΟΣ ΠΑΠΠΑΣ"}, {"Jan Weiß", "WEISS;JAN"}, {"Işık İnce", "IŞIK İNCE"}, {"Анна-Мария", "АННАМАРИЯ"},
+		{"O'Neil, Anna", "Anna ONeil"}, {"Oʼneil", "O'Neil"}, {"O´Neil", "ONeil"}, {"J.R. Ewing", "Ewing;JR"},
+		{"山田・太郎", "山田太郎"}, {"李;明", "李明"}, {"ג׳ורג׳", "גורג"}, {"s-2023-04", "S202304"},
+	} {
+		for i, row := range pair {
+			if s := withRoster(t, "Bob/"+row, pair[1-i]).Students[0]; s.ID != "\n2" {
+				t.Errorf("%s %s %s", s.Name, s.RosterProblem, row)
+			}
+		}
+	}
+	for name, id := range map[string]string{"Weiß": "\n1", "Weiss": "\n2", "1234": "1234", "7856": "7856"} {
+		if s := withRoster(t, "Weiß/Weiss/12;34/56-78", name).Students[0]; s.ID != id {
+			t.Errorf("%s is taken for %q", name, s.Roster)
+		}
+	}
+}
+
+func TestEveryLetterMatchesItsOtherCase(t *testing.T) {
+	for r := range rune(unicode.MaxRune) {
+		if other := unicode.SimpleFold(r); other != r && compact(string(r)) != compact(string(other)) {
+			t.Errorf("%c differs from %c", r, other)
+		}
+	}
+}
+
+func TestStudentNumbersStayText(t *testing.T) {
+	line := csvLines(t, withRoster(t, "0012345", "12345"))[1]
+	if got, want := []string{line[1], line[7], line[8]}, []string{"12345", "0012345", "'0012345"}; !slices.Equal(got, want) {
+		t.Errorf("student, roster and student_text are %q, want %q", got, want)
 	}
 }
