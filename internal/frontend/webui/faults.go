@@ -38,6 +38,7 @@ func (p *Page) changeLinks(r *http.Request, in linksRequest) (any, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+	defer p.beginChange(ctx, "")()
 	before, began := p.lastState.Load(), time.Now()
 	nodes := p.cfg.Cluster.Nodes()
 	_, faults := p.queryNodes(ctx, nodes)
@@ -53,9 +54,7 @@ func (p *Page) changeLinks(r *http.Request, in linksRequest) (any, error) {
 		return nil, err
 	}
 	p.pollNow()
-	p.updateRecording(func(r *recording) {
-		r.addAction(before, began, strings.TrimSpace(in.Do+" "+in.What), in.Do, in.arguments())
-	})
+	p.updateRecording(func(r *recording) { r.addLinksAction(before, began, in, rules) })
 	if in.Do == "heal" && in.What == "" {
 		err = p.rightClocks(ctx, before)
 	}
@@ -71,11 +70,9 @@ func (p *Page) rightClocks(ctx context.Context, before *state) error {
 		if n.SkewMS == 0 || n.State == "unreachable" {
 			continue
 		}
-		began, right := time.Now(), nodeRequest{Do: "skew", Node: n.ID}
-		if err := p.skew(ctx, right); err != nil {
+		if err := p.skew(ctx, nodeRequest{Do: "skew", Node: n.ID}); err != nil {
 			return err
 		}
-		p.updateRecording(func(r *recording) { r.addNodeAction(before, began, right) })
 	}
 	return nil
 }
@@ -158,6 +155,7 @@ func (p *Page) changeNode(r *http.Request, in nodeRequest) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), nodeTimeout)
 	defer cancel()
 	defer p.pollNow()
+	defer p.beginChange(ctx, in.Node)()
 	before, began := p.lastState.Load(), time.Now()
 	if err := p.turnNode(ctx, in); err != nil {
 		return nil, err

@@ -108,6 +108,7 @@ func (p *Page) operate(r *http.Request, in opRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.syncRecording(r.Context())
 	before, began := p.lastState.Load(), time.Now()
 	reply := o.run(r.Context())
 	p.pollNow()

@@ -96,6 +96,7 @@ func (p *Page) poll(ctx context.Context) {
 	if ctx.Err() != nil {
 		return
 	}
+	p.recordFaults(at, nodes, faults)
 	s := &state{Name: p.cfg.Name, From: p.cfg.From, Cannot: p.cfg.Cannot, Rules: []rule{}, Keyspaces: keyspacesOf(now), at: at}
 	for i, n := range now.Nodes {
 		s.Nodes = append(s.Nodes, nodeOf(n, faults[i]))

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -25,6 +26,11 @@ type recording struct {
 	spaces    map[string]shard.Keyspace
 	converged map[string]bool   // ap keyspaces whose replicas have agreed since the last change
 	undo      map[string]string // by node, the command that reverts the last kill or pause
+
+	rules    []link.Rule        // in force after the steps
+	skewMS   map[string]float64 // by node, after the steps
+	compared time.Time          // the steps include all faults before this time
+	changing map[string]int     // calls of beginChange that have not ended
 }
 
 // maxRecorded is the number of steps that are recorded. It is below the limit for an experiment,
@@ -36,7 +42,10 @@ const maxRecorded = 180
 const maxPause = 3 * time.Second
 
 func newRecording() *recording {
-	return &recording{written: make(map[keyRef]map[string]bool), spaces: make(map[string]shard.Keyspace), converged: make(map[string]bool), undo: make(map[string]string)}
+	return &recording{
+		written: make(map[keyRef]map[string]bool), spaces: make(map[string]shard.Keyspace), converged: make(map[string]bool), undo: make(map[string]string),
+		skewMS: make(map[string]float64), compared: time.Now(), changing: make(map[string]int),
+	}
 }
 
 // recordingState describes the recording to browsers.
@@ -51,26 +60,38 @@ func (r *recording) state() recordingState {
 	return recordingState{len(r.steps), maxRecorded}
 }
 
-// addAction records a change of links or of a node.
-func (r *recording) addAction(before *state, began time.Time, name, function string, arguments yamlMap) {
+// addLinksAction records a change of links that has led to the rules.
+func (r *recording) addLinksAction(before *state, began time.Time, in linksRequest, rules []link.Rule) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.rules = rules
+	r.addAction(before, began, strings.TrimSpace(in.Do+" "+in.What), in.Do, in.arguments())
+}
+
+// addAction records a change of links or of a node. The caller holds r.mu.
+func (r *recording) addAction(before *state, began time.Time, name, function string, arguments yamlMap) {
 	clear(r.converged)
 	r.addStep(before, began, yamlMap{{"type", "action"}, {"name", name}, {"provider", provider(function, arguments)}})
 }
 
 // addNodeAction records a change of a node, and the command that reverts it.
 func (r *recording) addNodeAction(before *state, began time.Time, in nodeRequest) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.addNodeStep(before, began, in)
+}
+
+// addNodeStep is like addNodeAction. The caller holds r.mu.
+func (r *recording) addNodeStep(before *state, began time.Time, in nodeRequest) {
 	arguments := yamlMap{{"node", in.Node}}
 	name := in.Do + " " + in.Node
 	if in.Do == "skew" {
+		r.skewMS[in.Node] = in.SkewMS
 		ahead := time.Duration(in.SkewMS * float64(time.Millisecond))
 		arguments = append(arguments, yamlField{"ahead", ahead.String()})
 		name = fmt.Sprintf("the clock of %s is %v ahead", in.Node, ahead)
 	}
 	r.addAction(before, began, name, in.Do, arguments)
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	switch back := map[string]string{"kill": "restart", "pause": "resume"}[in.Do]; {
 	case back != "":
 		r.undo[in.Node] = back
@@ -212,7 +233,7 @@ func (r *recording) experiment(nodes []string) (string, error) {
 	writeLine("#   kvctl lab run FILE")
 	writeLine("version: 1.0.0")
 	writeLine("title: %s", yamlQuoted("Done by hand, "+r.ended.Format("2006-01-02 15:04")))
-	writeLine("description: %s", yamlQuoted("Recorded on the page of a cluster. Each answer has to come out as it did."+r.initialFaults()))
+	writeLine("description: %s", yamlQuoted("Recorded on the page of a cluster. Each answer has to come out as it did."+r.omissions()))
 	writeLine("tags: [recorded]")
 	writeLine("cluster: %s", yamlFlow(yamlMap{{"nodes", len(nodes)}, {"keyspaces", r.keyspaces()}}))
 	writeLine("steady-state-hypothesis:")
@@ -233,13 +254,16 @@ func (r *recording) experiment(nodes []string) (string, error) {
 	return out.String(), nil
 }
 
-// initialFaults returns a sentence about link faults that were in force before the first step. The
-// recording does not reproduce them.
-func (r *recording) initialFaults() string {
-	if r.began == nil || r.began.Net == "" {
-		return ""
+// omissions returns sentences about the events that the recording lacks.
+func (r *recording) omissions() string {
+	text := " Reads, writes and leader transfers of kvctl and other clients are not recorded."
+	if r.began != nil && r.began.From != "" {
+		text += " Neither are stopped nodes, which " + r.began.From + " cannot tell from partitioned ones."
 	}
-	return " Before it began links were not whole: " + r.began.Net + "."
+	if len(r.steps) == maxRecorded {
+		text += fmt.Sprintf(" The recording ended at its limit of %d steps.", maxRecorded)
+	}
+	return text
 }
 
 func (r *recording) keyspaces() (list []yamlMap) {
@@ -321,7 +345,8 @@ func (p *Page) beginRecord(*http.Request, struct{}) (any, error) {
 }
 
 // saveRecord responds with the recording as a file.
-func (p *Page) saveRecord(w http.ResponseWriter, _ *http.Request) {
+func (p *Page) saveRecord(w http.ResponseWriter, r *http.Request) {
+	p.syncRecording(r.Context())
 	text, err := p.recording.Load().experiment(p.cfg.Cluster.Nodes())
 	if err != nil {
 		writeError(w, statusOf(err), err)
