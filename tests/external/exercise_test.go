@@ -42,6 +42,7 @@ var variants = []variant{
 	{"cart", "solution", nil},
 	{"cart", "naive", map[string]string{"TestLongCut": "rule 3: tea is in the cart, although it was removed"}},
 	{"cart", "tombstones", map[string]string{"TestWithoutFaults": "tea is lost"}},
+	{"cart", "deletefirst", map[string]string{"TestShopPauses": "tea is lost"}},
 	{"cart", "clock", map[string]string{"TestLongCut": "tea is lost"}},
 	{"cart", "firstsibling", map[string]string{"TestLongCut": "tea is lost"}},
 
@@ -56,7 +57,7 @@ var variants = []variant{
 var otherSolutions = []variant{{"seats", "lock", nil}, {"cart", "tags", nil}, {"job", "revision", nil}}
 
 // quickTests matches the tests that the solutions must pass in each run. A long run has all tests.
-const quickTests = "Test(WithoutFaults|SeveralCallsFail|RequestArrivesLate|LongCut|ShopPauses|WorkerPauses|NodeIsCutOff)"
+const quickTests = "Test(WithoutFaults|SeveralCallsFail|RequestArrivesLate|LongCut|ShopPauses|ItemsPauses|WorkerPauses|NodeIsCutOff)"
 
 func (v variant) String() string { return v.exercise + "_" + v.program }
 

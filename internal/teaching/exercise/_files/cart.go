@@ -5,7 +5,7 @@
 // It is empty at first, and you choose its keys and values. Users and items are words of the letters a to z.
 // A cut may last long, and a shop may pause briefly at any call to the store.
 //
-// The rules:
+// The rules, which also hold while a shop pauses:
 //
 //  1. Every call succeeds within 2 s, also on both sides of a cut.
 //  2. An added item is in the cart until it is removed. It can be added again afterwards.

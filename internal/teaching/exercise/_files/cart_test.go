@@ -139,28 +139,47 @@ func TestThreeShops(t *testing.T) {
 	})
 }
 
-// A shop pauses between two of its calls, and a change of another item reaches its node meanwhile.
+// A shop pauses between two of its calls, and a change of another item reaches its node meanwhile. The rules
+// also hold during the pause.
 func TestShopPauses(t *testing.T) {
 	test(t, func(t *testing.T) {
 		shops := startShops(t)
 		for s := range allStories(t) {
 			order := choose(s, "nodes", pairs...)
-			v := shops.visit(s, stepsAt(order[0], "+tea +milk"))
+			v := shops.visit(s, stepsAt(order[0], "+tea +milk +salt -salt"))
 			shops.play([]*visit{v}, whole)
-			slow := step{order[0], choose(s, "the paused change", "+jam", "-tea")}
-			p, done := startProcess(s, slow.node, at(shops.cluster, slow.node), "carts"), make(chan error, 1)
-			p.listCalls = true
-			hit := p.chooseCall(plan{faults: []fault{pause}}, func() {
-				go func() { done <- v.call(p.keyspace, slow) }()
-				await(patience, func() bool { return p.isPaused() || len(done) > 0 })
-			})
-			if hit {
+			slow := step{order[0], choose(s, "the paused change", "+jam", "+tea", "-tea", "-salt")}
+			s.add(slow.node, "%s begins", v.describe(slow))
+			v.unfinished = &slow
+			err := v.withPause(slow.node, func(carts *client.Keyspace) error { return v.call(carts, slow) }, func() {
 				v.change(chooseChanges(s, "meanwhile", order[1], "+rice", "-milk")[0])
-				shops.exchange([]*visit{v})
-				p.resume(plan{})
-			}
-			v.record(slow, <-done)
-			p.exit()
+			})
+			v.unfinished = nil
+			v.record(slow, err)
+			shops.play([]*visit{v}, whole)
+		}
+	})
+}
+
+// A shop pauses between two calls of Items, while the cart has siblings. Items may miss the change that is made
+// meanwhile, but must not undo it.
+func TestItemsPauses(t *testing.T) {
+	test(t, func(t *testing.T) {
+		shops := startShops(t)
+		for s := range allStories(t) {
+			order := choose(s, "nodes", pairs...)
+			v := shops.visit(s, []step{{order[0], "+tea"}, {order[1], "+milk"}})
+			shops.play([]*visit{v}, apart)
+			shops.setNetwork([]*visit{v}, whole)
+			shops.exchange([]*visit{v})
+			s.add(order[0], "Items(%s) begins", v.user)
+			var got []string
+			before := v.expected(order[0])
+			err := v.withPause(order[0], func(carts *client.Keyspace) (err error) {
+				got, err = v.items(carts)
+				return err
+			}, func() { v.change(chooseChanges(s, "meanwhile", order[1], "+rice", "+tea", "-milk")[0]) })
+			v.compare(order[0], got, err, before)
 			shops.play([]*visit{v}, whole)
 		}
 	})
@@ -357,13 +376,14 @@ func (s *shops) flush(from, to string) {
 
 // visit makes the calls of one user, and knows what the rules allow each shop to show.
 type visit struct {
-	shops     *shops
-	story     *story
-	user      string
-	rounds    [][]step // that are still to be made
-	shopsUsed []string // the nodes at which the cart is checked
-	adds      []add
-	lines     map[string][]int // of the changes of each item
+	shops      *shops
+	story      *story
+	user       string
+	rounds     [][]step // that are still to be made
+	shopsUsed  []string // the nodes at which the cart is checked
+	adds       []add
+	lines      map[string][]int // of the changes of each item
+	unfinished *step            // a paused change, which may or may not have taken effect
 }
 
 // add is a call of Add. The item is in the cart at the nodes that have seen the call, and no Remove of it.
@@ -404,11 +424,38 @@ func (v *visit) call(carts *client.Keyspace, s step) error {
 	return exercise.Remove(ctx, carts, v.user, s.item())
 }
 
+// withPause runs f in a new shop at a node, and pauses that shop at a chosen call. During the pause it checks the
+// carts before and after meanwhile.
+func (v *visit) withPause(node string, f func(*client.Keyspace) error, meanwhile func()) error {
+	p, done := startProcess(v.story, node, at(v.shops.cluster, node), "carts"), make(chan error, 1)
+	defer p.exit()
+	p.listCalls = true
+	hit := p.chooseCall(plan{faults: []fault{pause}}, func() {
+		go func() { done <- f(p.keyspace) }()
+		await(patience, func() bool { return p.isPaused() || len(done) > 0 })
+	})
+	if hit {
+		v.check(node)
+		meanwhile()
+		v.shops.exchange([]*visit{v})
+		for _, node := range v.shopsUsed {
+			v.check(node)
+		}
+		p.resume(plan{})
+	}
+	return <-done
+}
+
+func (v *visit) describe(s step) string {
+	if s.isAdd() {
+		return fmt.Sprintf("Add(%s, %s)", v.user, s.item())
+	}
+	return fmt.Sprintf("Remove(%s, %s)", v.user, s.item())
+}
+
 // record notes a step that has returned err.
 func (v *visit) record(s step, err error) {
-	name := "Remove"
 	if s.isAdd() {
-		name = "Add"
 		v.adds = append(v.adds, add{s.item(), nodeSet{s.node: true}, nodeSet{}})
 	} else {
 		for _, a := range v.adds {
@@ -417,7 +464,7 @@ func (v *visit) record(s step, err error) {
 			}
 		}
 	}
-	v.lines[s.item()] = append(v.lines[s.item()], v.answered(s.node, fmt.Sprintf("%s(%s, %s)", name, v.user, s.item()), err))
+	v.lines[s.item()] = append(v.lines[s.item()], v.answered(s.node, v.describe(s), err))
 }
 
 // answered adds a call to the story and returns its line. It ends the test if the call has failed.
@@ -430,25 +477,45 @@ func (v *visit) answered(node, call string, err error) int {
 
 // check compares the cart that a shop shows with the rules.
 func (v *visit) check(node string) {
-	var want []string
+	other := v.expected(node)
+	if s := v.unfinished; s != nil {
+		other = slices.DeleteFunc(other, func(item string) bool { return item == s.item() })
+		if s.isAdd() {
+			other = append(other, s.item())
+		}
+	}
+	got, err := v.items(v.shops.carts[node])
+	v.compare(node, got, err, other)
+}
+
+// expected returns the cart at a node after the changes that have returned.
+func (v *visit) expected(node string) (want []string) {
 	for _, a := range v.adds {
 		if a.seen[node] && !a.removed[node] {
 			want = append(want, a.item)
 		}
 	}
 	slices.Sort(want)
-	want = slices.Compact(want)
+	return slices.Compact(want)
+}
 
+func (v *visit) items(carts *client.Keyspace) ([]string, error) {
 	ctx, cancel := context.WithTimeout(v.story.t.Context(), patience)
 	defer cancel()
-	got, err := exercise.Items(ctx, v.shops.carts[node], v.user)
+	return exercise.Items(ctx, carts, v.user)
+}
+
+// compare checks a result of Items. Each item must be as in the expected cart, or as in other, which differs from
+// that by a concurrent change.
+func (v *visit) compare(node string, got []string, err error, other []string) {
+	want := v.expected(node)
 	got = slices.Sorted(slices.Values(got))
 	line := v.answered(node, fmt.Sprintf("Items(%s) = %v", v.user, got), err)
 	fail := func(item, format string) {
 		v.story.fail(append(v.lines[item], line), format+"; the cart at %s should be %v", item, node, want)
 	}
 	for _, item := range want {
-		if !slices.Contains(got, item) {
+		if !slices.Contains(got, item) && slices.Contains(other, item) {
 			fail(item, "rules 2 and 4: %s is lost, although no Remove has seen one of its Adds")
 		}
 	}
@@ -456,7 +523,7 @@ func (v *visit) check(node string) {
 		switch {
 		case i > 0 && item == got[i-1]:
 			fail(item, "%s is listed twice")
-		case slices.Contains(want, item):
+		case slices.Contains(want, item), slices.Contains(other, item):
 		case v.lines[item] == nil:
 			fail(item, "%q was never added to this cart")
 		default:

@@ -66,12 +66,12 @@ func TestReplicaLags(t *testing.T) {
 	})
 }
 
-// Office 1 pauses during order A, and office 3 goes on.
+// Office 1 pauses during order A, and office 3 goes on. It may also get the earlier order Z again.
 func TestOfficePauses(t *testing.T) {
 	inEachHall(t, layouts, func(h *hall) {
 		if a, hit := h.sendWithFault(h.office1, "A", pause); hit {
 			h.serve(choose(h.story, "meanwhile",
-				"B", "A", "B A", "A others", "others A", "wait B", "wait A", "others wait others"))
+				"B", "A", "Z", "B A", "A others", "others A", "wait B", "wait A", "others wait others"))
 			h.resume(a, plan{})
 		}
 	})
