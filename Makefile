@@ -42,9 +42,9 @@ format: ## fail if a file is not formatted
 tidy: ## go.mod of every module
 	for module in . tests bench tools; do $(GO) -C $$module mod tidy || exit 1; done
 
-site: ## the lessons, the manual and a cluster in the browser as a static site, in site/; takes HOMEWORK=FILE
-	$(GO) -C tests test ./site -run '^TestSite$$' -count=1 -timeout 30m -out $(CURDIR)/site \
-		-homework "$(HOMEWORK)"
+site: ## the lessons, the manual and a cluster in the browser as a static site, in site/; takes HOMEWORK=FILE and LESSONS="FILE…"
+	$(GO) -C tests test ./site -run '^TestSite$$' -v -count=1 -timeout 30m -out $(CURDIR)/site \
+		-homework "$(HOMEWORK)" -lessons "$(LESSONS)"
 
 lint: ## golangci-lint
 	$(LINT) run ./...

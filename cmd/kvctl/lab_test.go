@@ -285,3 +285,40 @@ func TestClassroomNeedsThePage(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedRunClaimsNothing(t *testing.T) {
+	const text = `
+title: t
+description: d
+remember: the moral
+cluster: {nodes: 1, keyspaces: [{name: k, mode: cp}]}
+method:
+  - put: {key: k/a, value: new, w: all}
+  - predict: {ask: q, choices: [old, new], answer: old, why: the reason}
+    get: k/a
+    tolerance: {value: old}
+`
+	page := filepath.Join(t.TempDir(), "page.html")
+	for _, verbose := range []string{"--verbose=false", "--verbose"} {
+		linktest.Bubble(t, func(t *testing.T) {
+			status, stdout, stderr := runLabText(t, text, "run", "--report", "", "--page", page, verbose)
+			if status != 7 || !strings.Contains(stdout, "The run failed: 1 step") || !strings.Contains(stderr, "x.yaml:7: w has no effect") {
+				t.Errorf("status %d\n%s%s", status, stdout, stderr)
+			}
+			html, err := os.ReadFile(page)
+			if claim := regexp.MustCompile(`assertions? held|the moral|the reason|Answer: old`).FindString(stdout + string(html)); claim != "" || err != nil {
+				t.Errorf("the output or the page says %q: %v\n%s", claim, err, stdout)
+			}
+		})
+	}
+}
+
+func TestRepeatedFlagDropsNoFile(t *testing.T) {
+	for _, line := range []string{"demo --web 127.0.0.1:0 --lesson", "demo --homework", "lab grade . --homework", "lab grade . --roster"} {
+		args := strings.Fields(line)
+		a, _, stderr := quiet(nil)
+		if status := a.execute(t.Context(), append(args, "first.yaml", args[len(args)-1], "second.yaml")); status != 2 || !strings.Contains(stderr.String(), "first.yaml") {
+			t.Errorf("%s: status %d\n%s", line, status, stderr)
+		}
+	}
+}

@@ -29,6 +29,10 @@ const (
 
 var (
 	tabbed = regexp.MustCompile(`^[ -]*\t`)
+	// starred matches a value that begins with an asterisk and is no alias, such as the links *->n1.
+	starred = regexp.MustCompile(`^[^#]*: +\*(\W|$)`)
+	// asking matches an unquoted question mark within braces or brackets.
+	asking = regexp.MustCompile(`^[^#]*[{\[]([^"]|"[^"]*")*\?`)
 	// curly matches a typographic quote outside a comment that stands where a quote of YAML can stand. It does
 	// not match the apostrophe in "Bob’s".
 	curly = regexp.MustCompile(`^[^#]*?([“”„‟‘‚‛«»]|’\B)`)
@@ -53,6 +57,8 @@ func (f File) syntaxCause(text string, line int) error {
 			return f.invalid(n, "the line is a code fence of Markdown", "the file without the lines that begin with ```")
 		case tabbed.MatchString(near):
 			return f.invalid(n, hasTab, trySpaces)
+		case starred.MatchString(near):
+			return f.invalid(n, "a value that begins with * needs quotes", `quotes around the value, as in "*->n1"`)
 		case curly.MatchString(near):
 			return f.quoteError(n, near)
 		}
@@ -60,8 +66,8 @@ func (f File) syntaxCause(text string, line int) error {
 	return f.distantCause(text, lines)
 }
 
-// distantCause returns an error for the first line with a tab, a non-breaking space or a typographic quote,
-// if the text is YAML once all such characters are replaced. Otherwise it returns nil.
+// distantCause returns an error for the first line with a tab, a non-breaking space, a typographic quote or a
+// question mark, if the text is YAML once all such characters are replaced. Otherwise it returns nil.
 func (f File) distantCause(text string, lines []string) error {
 	if i := slices.IndexFunc(lines, tabbed.MatchString); i >= 0 && isYAML(strings.ReplaceAll(text, "\t", "  ")) {
 		return f.invalid(i+1, hasTab, trySpaces)
@@ -71,6 +77,9 @@ func (f File) distantCause(text string, lines []string) error {
 	}
 	if i := slices.IndexFunc(lines, curly.MatchString); i >= 0 && isYAML(straighten.Replace(text)) {
 		return f.quoteError(i+1, lines[i])
+	}
+	if i := slices.IndexFunc(lines, asking.MatchString); i >= 0 && isYAML(strings.ReplaceAll(text, "?", "")) {
+		return f.invalid(i+1, "within braces or brackets, a text with a question mark needs quotes", `quotes, as in {ask: "Why?"}`)
 	}
 	return nil
 }

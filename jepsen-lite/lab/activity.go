@@ -35,7 +35,7 @@ func (r *reader) activity(n *yaml.Node, words []string) *Activity {
 	a := &Activity{line: n.Line}
 	a.document, _ = r.plain(n).(map[string]any)
 	given := map[string]*yaml.Node{}
-	for _, f := range r.fields(n, "an activity", words) {
+	for _, f := range r.fields(n, "a step", words) {
 		if slices.Contains(activityWords, f.name) {
 			given[f.name] = f.value
 		}
@@ -63,6 +63,8 @@ func (r *reader) activity(n *yaml.Node, words []string) *Activity {
 			a.before, a.after = r.pauses(v)
 		case "secrets":
 			a.secrets = r.secretGroups(v)
+		case "configuration":
+			r.warnf(v.Line, "configuration has no effect in a step; move it to the top of the file")
 		case "dry":
 			r.dry(v, "an activity")
 		}
@@ -97,17 +99,19 @@ func (r *reader) pauses(n *yaml.Node) (before, after any) {
 // complete reads the provider and reports missing or contradictory fields. The provider is read
 // last because it uses the name and the secrets of the activity.
 func (r *reader) complete(n *yaml.Node, a *Activity, given map[string]*yaml.Node) {
-	for _, word := range []string{"type", "name", "provider"} {
-		if given[word] == nil && n.Kind == yaml.MappingNode {
-			r.errorf(n, "an activity needs a %s", word)
+	if given["provider"] == nil {
+		r.missingf(n, "an activity needs a provider, or a function such as get or sleep")
+		return
+	}
+	for _, word := range []string{"type", "name"} {
+		if given[word] == nil {
+			r.missingf(n, "an activity needs a %s", word)
 		}
 	}
 	if a.Tolerance != nil && a.Background {
 		r.errorf(n, "%q runs in the background, so it cannot have a tolerance; check its answer in a later step with await", a.Name)
 	}
-	if p := given["provider"]; p != nil {
-		a.provider = r.provider(p, a)
-	}
+	a.provider = r.provider(given["provider"], a)
 	if p, ok := a.provider.(*kvProvider); ok && a.Tolerance != nil {
 		if why := p.impossible(a.Tolerance.document); why != "" {
 			r.errorf(given["tolerance"], "no answer can meet the tolerance: %s", why)

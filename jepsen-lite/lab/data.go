@@ -26,6 +26,10 @@ type op struct {
 	query *store.Query // set for a read; otherwise write is the operation
 	write store.Command
 	opts  []client.Option
+
+	// send sets these on ap.
+	read   *lastRead // nil unless a read has succeeded
+	vector string    // of the replica that has responded
 }
 
 func put(ctx context.Context, c *call) (any, error) {
@@ -171,9 +175,9 @@ func (c *call) operate(ctx context.Context, o *op) (map[string]any, error) {
 		return nil, err
 	}
 	defer v.release()
-	s, full := v.session, o.call.Keyspace+"/"+o.call.Key
-	if c.boolean("after-read") && s.contexts[full] != nil {
-		o.write.Context, o.call.Covers = s.contexts[full], append([]string{}, s.covers[full]...)
+	s, reader := v.session, readKeyOf(c.given)
+	if read := c.world.lastRead(reader); c.boolean("after-read") && read.context != nil {
+		o.write.Context, o.call.Covers = read.context, append([]string{}, read.values...)
 	}
 	o.call.Process, o.call.Session, o.call.Node = s.process, s.name, v.at
 	opts := append([]client.Option{client.In(v.live), client.WithTimeout(c.time("timeout", opTimeout))}, o.opts...)
@@ -185,8 +189,14 @@ func (c *call) operate(ctx context.Context, o *op) (map[string]any, error) {
 	}
 	ctx, messages, stop := c.world.observe(ctx)
 	defer stop()
-	a, fields := o.send(ctx, v.client.Keyspace(o.call.Keyspace), s, opts)
+	a, fields := o.send(ctx, v.client.Keyspace(o.call.Keyspace), opts)
 	c.world.rec.Complete(id, a)
+	if o.read != nil {
+		c.world.setLastRead(reader, *o.read)
+	}
+	if o.mode == store.AP && a.Outcome == store.OK {
+		a.Vectors = []string{o.vector} // only for the watcher
+	}
 	done(a)
 	fields["took_ms"] = format.Milliseconds(time.Since(began))
 	if messages != nil && a.Outcome == store.OK {
@@ -247,11 +257,11 @@ func (c *call) targetNode(ctx context.Context) (string, error) {
 }
 
 // send sends the operation. It returns the answer for the history, and the same answer as fields
-// for the experiment. After a read on an ap keyspace it saves the causal context in s.
-func (o *op) send(ctx context.Context, k *client.Keyspace, s *session, opts []client.Option) (history.Answer, map[string]any) {
-	full := o.call.Keyspace + "/" + o.call.Key
+// for the experiment.
+func (o *op) send(ctx context.Context, k *client.Keyspace, opts []client.Option) (history.Answer, map[string]any) {
 	if o.query == nil {
 		r, err := k.Write(ctx, o.write, opts...)
+		o.vector = r.Proof.Vector
 		return o.writeAnswer(r, err)
 	}
 	page, err := k.Read(ctx, *o.query, opts...)
@@ -282,7 +292,7 @@ func (o *op) send(ctx context.Context, k *client.Keyspace, s *session, opts []cl
 		a.Revision, fields["revision"] = &revision, revision
 	} else {
 		a.Context = base64.RawURLEncoding.EncodeToString(page.Context)
-		s.contexts[full], s.covers[full] = page.Context, covers
+		o.read, o.vector = &lastRead{page.Context, covers}, page.Proof.Vector
 	}
 	return a, fields
 }

@@ -36,7 +36,7 @@ func (r Result) Describe() string {
 		if wanted, _ := r.Wanted.(map[string]any); wanted[roundTripsField] != nil && answer[roundTripsField] != nil {
 			cost += ", " + format.Count(answer.count(roundTripsField), "round trip")
 		}
-		return fmt.Sprintf("%s: %s (%s).", request, describeAnswer(r.Function(), answer), cost)
+		return fmt.Sprintf("%s: %s (%s).", request, describeAnswer(r.Function(), args, answer), cost)
 	}
 	return cmp.Or(describeFault(r.Function(), args, textOf(r.Output)), describeProbe(r.Function(), args, r.Output), r.Outline())
 }
@@ -88,11 +88,13 @@ var errorWords = map[store.Code]string{
 }
 
 // describeAnswer describes the answer of an operation on data.
-func describeAnswer(function string, answer values) string {
+func describeAnswer(function string, args, answer values) string {
 	code := store.Code(answer.text("code"))
 	switch {
 	case answer["outcome"] == string(store.Unclear) && code != store.NotReplicated:
 		return "no answer, so the outcome is unknown"
+	case code == store.Conflict && (function == "put" || function == "delete") && args["create"] != true && args["fence"] == nil:
+		return "refused, the key has a value, so the write needs after-read" + either(function == "put", " or blind", "")
 	case code != "":
 		return cmp.Or(errorWords[code], "refused with the error "+string(code))
 	case function == "get" || function == "scan":
@@ -178,6 +180,8 @@ func describeProbe(function string, args values, output any) string {
 			return nodeWords(args.text("node")) + " does not answer."
 		}
 		return fmt.Sprintf("%v is %s and hears %s.", answer["node"], either(answer["ready"] == true, "ready", "not ready"), cmp.Or(format.List(listed(answer["hears"])), "no node"))
+	case "sleep":
+		return "Time passes: " + args.durationText("for") + "."
 	case "elapsed":
 		return format.Duration(values{"ms": output}.duration("ms")) + " have passed."
 	case "load":

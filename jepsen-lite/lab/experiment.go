@@ -20,6 +20,7 @@ type Experiment struct {
 	Hypothesis    *Hypothesis
 	Method        []Step
 	Rollbacks     []*Activity
+	Warnings      []string // about words of the file that have no effect, each with its line
 	configuration map[string]setting
 	configProbes  []configProbe // probes that supply values of the configuration, in the order of the file
 	secrets       map[string]map[string]setting

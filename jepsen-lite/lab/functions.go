@@ -10,7 +10,7 @@ import (
 func data(own ...argument) []argument {
 	return append(own,
 		argument{"at", kindNode, false, "node that gets the operation and routes it; by default the client chooses"},
-		argument{"session", kindText, false, "name of the session; by default a new one for each operation"},
+		argument{"session", kindText, false, "name of the session, which the levels monotonic, read-your-writes and causal need; by default a new one for each operation"},
 		argument{"client", kindText, false, "name of the person, for the picture and for check with a model; by default that of the session, or Client"},
 		argument{"timeout", kindTime, false, "for the operation with its retries; 2s if absent"},
 	)
@@ -18,15 +18,15 @@ func data(own ...argument) []argument {
 
 // reading appends the arguments of reads.
 func reading(own ...argument) []argument {
-	return append(data(own...), argument{"level", kindLevel, false, "strong, causal, bounded:2s, …; the keyspace's default if absent"})
+	return append(data(own...), argument{"level", kindLevel, false, "eventual, monotonic, read-your-writes, causal, bounded:2s, quorum or strong (linearizable); by default strong on cp and causal on ap"})
 }
 
 // writing appends the arguments of writes on ap keyspaces.
 func writing(own ...argument) []argument {
 	return append(data(own...),
 		argument{"w", kindW, false, "ap: how many replicas must store the write: local, majority or all"},
-		argument{"blind", kindYes, false, "ap, siblings: keep the existing values beside the new one"},
-		argument{"after-read", kindYes, false, "ap: replace the values that the session last read from the key"},
+		argument{"blind", kindYes, false, "ap, siblings: keep the existing values beside the new one; a put to a key with a value needs this or after-read"},
+		argument{"after-read", kindYes, false, "ap: replace the values that the session, or else the client, last read from the key"},
 	)
 }
 
@@ -36,11 +36,12 @@ const answers = "Returns those of the following fields that apply: outcome, code
 // functions returns all functions of the provider kv.
 func functions() []function {
 	key := argument{"key", kindKey, true, "KEYSPACE/KEY"}
-	keyspace := argument{"keyspace", kindKeyspace, true, "a name"}
+	keyspace := argument{"keyspace", kindKeyspace, true, "name of the keyspace"}
 	node := argument{"node", kindNodes, true, "n1, several with commas, or leader:KEYSPACE"}
 	patience := argument{"within", kindTime, false, "how long to wait for it; 10s if absent"}
 	value := argument{"value", kindText, true, "value to write; the checkers need a different value for each write"}
 	field := argument{"field", kindText, false, "field of a map, or member of a set"}
+	links := argument{"links", kindLinks, true, "`n1->n2` in one direction, `n1<->n2` in both; each end may be a list or `*`"}
 	return []function{
 		{"put", "Write a value. " + answers, writing(key, value, field, argument{"size", kindBytes, false, "pad the value to this number of bytes"}, argument{"ttl", kindTime, false, "time until the value expires"}, argument{"create", kindYes, false, "cp: only if the key is absent"}, argument{"fence", kindText, false, "cp: name of a lock that the session must hold"}), put},
 		{"get", "Read a key. " + answers, reading(key, argument{"until-found", kindTime, false, "repeat the read until the key exists, for at most this time"}), get},
@@ -58,6 +59,7 @@ func functions() []function {
 		{"replicas", "Read the local copy of a key on every node. Returns the values of each node.", []argument{key}, replicas},
 		{"inside", "Look inside the replicas of a key. Returns for each node its role, term, commit and log on cp, and its vector and siblings on ap.", []argument{key}, lookInside},
 		{"status", "Read the status of a node. Returns ready, reasons, leads (the keyspaces that it leads) and hears (the nodes that it considers alive).", []argument{{"node", kindNode, true, "n1, or leader:KEYSPACE"}}, status},
+		{"sleep", "Let time pass.", []argument{{"for", kindTime, true, "duration"}}, sleepFor},
 		{"elapsed", "Returns how many milliseconds ago an activity ended.", []argument{{"since", kindText, true, "name of the activity"}}, elapsed},
 		{"await", "Wait for an activity that runs in the background. Returns its answer.", []argument{{"activity", kindText, true, "name of the activity"}, patience}, await},
 		{"load", "Run a workload of kvctl check run on a keyspace. Returns the number of operations that were ok, conflicts (a condition did not hold), failed, unknown and dropped (every client was busy).", []argument{{"workload", kindWorkload, true, "name of the workload"}, {"keyspace", kindKeyspace, true, "keyspace for the workload"}, {"for", kindTime, true, "duration"}, {"clients", kindCount, false, "10 if absent"}, {"rate", kindNumber, false, "operations a second, all clients together; 100 if absent"}}, load},
@@ -70,13 +72,13 @@ func functions() []function {
 		}, crowd},
 		{"check", "Run the checkers on the history so far. Returns verdict, and the verdict of each checker. With a model, returns model, violated, title, sentence and ops.", []argument{{"model", kindModel, false, "hold the operations since the last clear against this model, whatever their levels: " + strings.Join(anomaly.Models(), ", ")}, {"claims", kindClaims, false, "names of checkers; all that apply if absent"}, {"dump", kindYes, false, "also wait until all replicas are equal, and compare them"}}, judge},
 
-		{"partition", "Split the nodes into groups that cannot reach each other. Replaces earlier cuts.", []argument{{"groups", kindSides, true, "n1,n2|n3,n4,n5: every node once"}}, partition},
+		{"partition", "Split the nodes into groups that cannot reach each other. Replaces earlier cuts.", []argument{{"groups", kindSides, true, "`n1,n2|n3,n4,n5`, with every node once"}}, partition},
 		{"isolate", "Cut each of the nodes off from all other nodes.", []argument{node}, isolate},
-		{"cut", "Cut links in one direction or both.", []argument{{"links", kindLinks, true, "n1->n2 one way, n1<->n2 both, lists or *"}}, cut},
-		{"delay", "Delay messages on links.", []argument{{"links", kindLinks, true, "n1->n2, n1<->n2, lists or *"}, {"by", kindTime, true, "delay in each direction"}, {"jitter", kindTime, false, "random part, added or subtracted"}}, delay},
-		{"drop", "Drop a part of the packets. Data on connections is not lost, but arrives 200 ms late.", []argument{{"links", kindLinks, true, "n1->n2, n1<->n2, lists or *"}, {"percent", kindPercent, true, "percentage of packets"}}, drop},
-		{"narrow", "Limit the bandwidth of each connection.", []argument{{"links", kindLinks, true, "n1->n2, n1<->n2, lists or *"}, {"rate", kindBytes, true, "bytes a second"}}, narrow},
-		{"heal", "Heal all links, then wait up to 10s until every node has all writes. With links, heal only these and do not wait.", []argument{{"links", kindLinks, false, "n1<->n2, lists or *; all if absent"}}, heal},
+		{"cut", "Cut links in one direction or both.", []argument{links}, cut},
+		{"delay", "Delay messages on links.", []argument{links, {"by", kindTime, true, "delay in each direction"}, {"jitter", kindTime, false, "random part, added or subtracted"}}, delay},
+		{"drop", "Drop a part of the packets. Data on connections is not lost, but arrives 200 ms late.", []argument{links, {"percent", kindPercent, true, "percentage of packets"}}, drop},
+		{"narrow", "Limit the bandwidth of each connection.", []argument{links, {"rate", kindBytes, true, "bytes a second"}}, narrow},
+		{"heal", "Heal all links, then wait up to 10s until every node has all writes. With links, heal only these and do not wait.", []argument{{"links", kindLinks, false, "links as for cut; all if absent"}}, heal},
 		{"kill", "Kill nodes, as kill -9 does.", []argument{node}, kill},
 		{"restart", "Restart nodes with the data on their disks, and wait until they are ready. A running node is first stopped gracefully.", []argument{node}, restart},
 		{"start", "Start those of the nodes that are not running, all at the same time, and wait until they are ready.", []argument{node}, start},
@@ -85,6 +87,6 @@ func functions() []function {
 		{"slow-disk", "Make each disk sync of the nodes take longer; 0 heals.", []argument{node, {"by", kindTime, true, "extra time for each sync"}}, slowDisk},
 		{"fail-disk", "Make disk writes of the nodes fail. A node stops at its first failed write.", []argument{node, {"how", kindDisk, true, "full: no space left; error: every write fails; well: heals"}}, failDisk},
 		{"skew", "Set the wall clocks of the nodes wrong; 0 heals.", []argument{node, {"ahead", kindSkew, true, "such as 30s or -30s"}}, skew},
-		{"transfer-leader", "Make a node the leader of all groups of a keyspace, and wait until it leads them.", []argument{keyspace, {"to", kindNode, true, "n1"}}, transfer},
+		{"transfer-leader", "Make a node the leader of all groups of a keyspace, and wait until it leads them.", []argument{keyspace, {"to", kindNode, true, "a node, such as n1"}}, transfer},
 	}
 }

@@ -26,7 +26,8 @@ method:
   - {type: probe, name: cas, provider: {type: kv, func: cas, arguments: {key: reg/a, expect: one, value: three}}, tolerance: {outcome: ok}}
   - {type: probe, name: cas again, provider: {type: kv, func: cas, arguments: {key: reg/a, expect: one, value: four}}, tolerance: {code: Conflict, found: true, value: three}}
   - {type: probe, name: get, provider: {type: kv, func: get, arguments: {key: reg/a, at: "leader:reg", level: "bounded:5s"}}, tolerance: {value: three, level_served: bounded, node: n1}}
-  - {type: probe, name: elapsed, provider: {type: kv, func: elapsed, arguments: {since: get}}, tolerance: [0, 10000]}
+  - {type: action, name: sleep, provider: {type: kv, func: sleep, arguments: {for: 2s}}}
+  - {type: probe, name: elapsed, provider: {type: kv, func: elapsed, arguments: {since: get}}, tolerance: [2000, 10000]}
   - {type: probe, name: incr, provider: {type: kv, func: incr, arguments: {key: reg/n, by: 5}}, tolerance: {value: "5"}}
   - {type: probe, name: incr on ap, provider: {type: kv, func: incr, arguments: {key: count/n}}, tolerance: {value: "1"}}
   - {type: probe, name: scan, provider: {type: kv, func: scan, arguments: {keyspace: reg}}, tolerance: {keys: [a, n], count: 2}}

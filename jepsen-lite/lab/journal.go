@@ -81,14 +81,19 @@ type Result struct {
 type Guess struct {
 	Prediction
 	Given string // the chosen answer; "" if there was none
+	// Refuted is set if a step failed between the question and its answer. The answer must not be shown then.
+	Refuted bool
 }
 
 // Right reports whether the user chose the right answer.
-func (g Guess) Right() bool { return g.Given == g.Answer }
+func (g Guess) Right() bool { return !g.Refuted && g.Given == g.Answer }
 
 // MarshalJSON includes given and right only if the user made a choice.
 func (g Guess) MarshalJSON() ([]byte, error) {
 	out := map[string]any{"ask": g.Ask, "choices": g.Choices, "answer": g.Answer}
+	if g.Refuted {
+		out["refuted"] = true
+	}
 	if g.Given != "" {
 		out["given"], out["right"] = g.Given, g.Right()
 	}

@@ -109,6 +109,9 @@ func (r *reader) kv(n *yaml.Node, given map[string]*yaml.Node) provider {
 	}
 	if args := given["arguments"]; args != nil {
 		for _, field := range r.fields(args, f.name, words) {
+			if next := slices.Index(args.Content, field.value) + 1; r.malformed[args] && next < len(args.Content) && isAfterComma(args, next) {
+				continue // the value is incomplete, and that error has been recorded
+			}
 			v := r.plain(field.value)
 			p.arguments[field.name] = v
 			a := f.args[slices.Index(words, field.name)]
@@ -118,7 +121,7 @@ func (r *reader) kv(n *yaml.Node, given map[string]*yaml.Node) provider {
 		}
 	}
 	for _, a := range f.args {
-		if _, ok := p.arguments[a.name]; a.required && !ok {
+		if _, ok := p.arguments[a.name]; a.required && !ok && !r.malformed[given["arguments"]] {
 			r.errorf(n, "%s needs %s: %s", f.name, a.name, a.description)
 		}
 	}
@@ -201,7 +204,9 @@ func (a argument) checkText(v any, needs *Needs) string {
 			}
 		}
 	case kindSides:
-		_, err = link.ParsePartition(text, needs.names())
+		if _, err := link.ParsePartition(text, needs.names()); err != nil {
+			return "is not valid: " + withAdvice(err) + ", or the function cut if a node is to reach both sides"
+		}
 	case kindLinks:
 		_, err = link.ParseLinks(text, needs.names())
 	case kindLevel:
@@ -219,7 +224,7 @@ func (a argument) checkText(v any, needs *Needs) string {
 		return fmt.Sprintf("must be one of %s, not %q", strings.Join(allowed, ", "), text)
 	}
 	if err != nil {
-		return "is not valid: " + store.AsError(err).Msg
+		return "is not valid: " + withAdvice(err)
 	}
 	return ""
 }

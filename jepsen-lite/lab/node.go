@@ -20,13 +20,44 @@ type reader struct {
 	forwardRefs  []forward            // refs to activities that are not read yet
 	configProbes []configProbe        // probes of the configuration
 	clusterNeeds *Needs               // the cluster; nil until it is read
+	malformed    map[*yaml.Node]bool  // nodes that have an unknown field, or are not the mapping they must be
+	warnings     []string             // about words that have no effect
 }
 
 // errorf records an error at the line of n. Reading continues, to find further errors.
 func (r *reader) errorf(n *yaml.Node, format string, args ...any) {
-	if len(r.errors) < maxErrors {
-		r.errors = append(r.errors, fmt.Sprintf("%s:%d: %s", r.file, n.Line, fmt.Sprintf(format, args...)))
+	r.errors = r.appendMessage(r.errors, n.Line, fmt.Sprintf(format, args...))
+}
+
+// missingf records that n lacks a field. It does nothing if n is malformed, because the field is then probably
+// misspelled, and that error has been recorded.
+func (r *reader) missingf(n *yaml.Node, format string, args ...any) {
+	if !r.malformed[n] {
+		r.errorf(n, format, args...)
 	}
+}
+
+// warnf records that a word in a line has no effect.
+func (r *reader) warnf(line int, format string, args ...any) {
+	r.warnings = r.appendMessage(r.warnings, line, fmt.Sprintf(format, args...))
+}
+
+// appendMessage appends a message with its line, unless the list has it or is full.
+func (r *reader) appendMessage(list []string, line int, text string) []string {
+	text = fmt.Sprintf("%s:%d: %s", r.file, line, text)
+	if len(list) == maxErrors || slices.Contains(list, text) {
+		return list
+	}
+	return append(list, text)
+}
+
+// withAdvice returns the message of an error, followed by the spellings that it suggests.
+func withAdvice(err error) string {
+	e := store.AsError(err)
+	if e.Try == "" {
+		return e.Msg
+	}
+	return e.Msg + "; try " + e.Try
 }
 
 // err returns all recorded errors as one error with a line for each, or nil if there are none.
@@ -48,7 +79,12 @@ type field struct {
 // errors for unknown and duplicate names.
 func (r *reader) fields(n *yaml.Node, what string, words []string) []field {
 	if n.Kind != yaml.MappingNode {
-		r.errorf(n, "%s must be a mapping, not %s", what, describeNode(n))
+		example := ""
+		if len(words) > 0 {
+			example = " such as {" + words[0] + ": …}"
+		}
+		r.missingf(n, "%s must be a mapping%s, not %s", what, example, describeNode(n))
+		r.malformed[n] = true
 		return nil
 	}
 	var out []field
@@ -58,7 +94,7 @@ func (r *reader) fields(n *yaml.Node, what string, words []string) []field {
 		case key.Kind != yaml.ScalarNode:
 			r.errorf(key, "%s has a key that is %s", what, describeNode(key))
 		case words != nil && !slices.Contains(words, key.Value):
-			r.errorf(key, "%s has no %q; allowed are %s", what, key.Value, strings.Join(words, ", "))
+			r.unknownField(n, i, what, strings.Join(words, ", "))
 		case slices.ContainsFunc(out, func(f field) bool { return f.name == key.Value }):
 			r.errorf(key, "%s has %q twice", what, key.Value)
 		default:
@@ -66,6 +102,21 @@ func (r *reader) fields(n *yaml.Node, what string, words []string) []field {
 		}
 	}
 	return out
+}
+
+// unknownField records an error for the key n.Content[i] of a mapping.
+func (r *reader) unknownField(n *yaml.Node, i int, what, allowed string) {
+	r.malformed[n] = true
+	if key := n.Content[i]; isAfterComma(n, i) {
+		r.errorf(key, `%s has a word without a value; within braces, a text with a comma needs quotes, as in "n1,n2"`, what)
+	} else {
+		r.errorf(key, "%s has no %q; allowed are %s", what, key.Value, allowed)
+	}
+}
+
+// isAfterComma reports whether the key n.Content[i] looks like the rest of the value before it, as n2 in {node: n1,n2}.
+func isAfterComma(n *yaml.Node, i int) bool {
+	return n.Style&yaml.FlowStyle != 0 && i > 0 && n.Content[i+1].ShortTag() == "!!null" && n.Content[i+1].Value == ""
 }
 
 func (r *reader) list(n *yaml.Node, what string, most int) []*yaml.Node {
@@ -179,6 +230,9 @@ func (r *reader) plain(n *yaml.Node) any {
 	case yaml.MappingNode:
 		m := make(map[string]any, len(n.Content)/2)
 		for i := 0; i+1 < len(n.Content); i += 2 {
+			if _, twice := m[n.Content[i].Value]; twice {
+				r.warnf(n.Content[i].Line, "%q is given twice, and the first has no effect", n.Content[i].Value)
+			}
 			m[n.Content[i].Value] = r.plain(n.Content[i+1])
 		}
 		return m

@@ -66,13 +66,14 @@ func functionTable(t *testing.T) string {
 		t.Fatal(err)
 	}
 	var out strings.Builder
+	meanings := map[string][]string{} // the functions for each argument with its description
 	out.WriteString("\n| function | what it does | arguments; **required** ones in bold |\n|---|---|---|\n")
 	for _, p := range schema.Defs.Provider.AnyOf {
 		if p.Properties.Func.Const == "" {
 			continue
 		}
 		var takes struct {
-			Properties map[string]any
+			Properties map[string]struct{ Description string }
 			Required   []string
 		}
 		if err := json.Unmarshal(p.Properties.Arguments, &takes); err != nil {
@@ -85,12 +86,18 @@ func functionTable(t *testing.T) string {
 		})
 		for i, name := range args {
 			args[i] = "`" + name + "`"
+			meaning := args[i] + " | " + strings.ReplaceAll(takes.Properties[name].Description, "|", `\|`)
+			meanings[meaning] = append(meanings[meaning], "`"+p.Properties.Func.Const+"`")
 			if slices.Contains(must, name) {
 				args[i] = "**" + args[i] + "**"
 			}
 		}
 		says, _, _ := strings.Cut(p.Description, " Returns those of the following fields")
 		fmt.Fprintf(&out, "| `%s` | %s | %s |\n", p.Properties.Func.Const, says, strings.Join(args, " "))
+	}
+	out.WriteString("\n| argument | value | functions |\n|---|---|---|\n")
+	for _, meaning := range slices.Sorted(maps.Keys(meanings)) {
+		fmt.Fprintf(&out, "| %s | %s |\n", meaning, strings.Join(meanings[meaning], " "))
 	}
 	return out.String() + "\n"
 }

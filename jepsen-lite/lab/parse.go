@@ -19,7 +19,7 @@ func Parse(name string, data []byte) (*Experiment, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &reader{file: name, named: map[string]*Activity{}}
+	r := &reader{file: name, named: map[string]*Activity{}, malformed: map[*yaml.Node]bool{}}
 	root, ok := r.resolve(root, 0)
 	if !ok {
 		return nil, r.err()
@@ -29,6 +29,8 @@ func Parse(name string, data []byte) (*Experiment, error) {
 	if err := r.err(); err != nil {
 		return nil, err
 	}
+	r.findIgnored(e)
+	e.Warnings = r.warnings
 	return e, nil
 }
 
@@ -65,8 +67,8 @@ func (r *reader) experiment(n *yaml.Node) *Experiment {
 		}
 	}
 	for _, word := range []string{"title", "description", "method"} {
-		if given[word] == nil && n.Kind == yaml.MappingNode {
-			r.errorf(n, "an experiment needs a %s", word)
+		if given[word] == nil {
+			r.missingf(n, "an experiment needs a %s", word)
 		}
 	}
 	r.resolveRefs()
@@ -74,7 +76,7 @@ func (r *reader) experiment(n *yaml.Node) *Experiment {
 	if e.Needs == nil {
 		e.forEach(func(a *Activity) {
 			if _, ok := a.provider.(*kvProvider); ok {
-				r.errorf(n, "%q uses the provider kv, which needs a cluster; add the field cluster to the experiment", a.Name)
+				r.missingf(n, "%q uses the provider kv, which needs a cluster; add the field cluster to the experiment", a.Name)
 			}
 		})
 	}
@@ -134,7 +136,9 @@ func (r *reader) root(e *Experiment, word string, n *yaml.Node) {
 		}
 	case "cluster":
 		e.Needs = r.cluster(n)
-		r.clusterNeeds = e.Needs
+		if !r.malformed[n] { // otherwise each use of a node or a keyspace would be a further error
+			r.clusterNeeds = e.Needs
+		}
 	case "steady-state-hypothesis":
 		e.Hypothesis = r.hypothesis(n)
 	case "method":
@@ -216,7 +220,7 @@ func (r *reader) source(n *yaml.Node) (s Source) {
 		}
 	}
 	if s.Title == "" || !sourceURL.MatchString(s.URL) {
-		r.errorf(n, "a source needs a title, and a url that begins with http:// or https:// and has no spaces")
+		r.missingf(n, "a source needs a title, and a url that begins with http:// or https:// and has no spaces")
 	}
 	return s
 }
@@ -241,6 +245,7 @@ func (r *reader) cluster(n *yaml.Node) *Needs {
 		case "keyspaces":
 			for _, k := range r.list(f.value, "keyspaces", maxKeyspaces) {
 				needs.Keyspaces = append(needs.Keyspaces, r.keyspace(k))
+				r.malformed[n] = r.malformed[n] || r.malformed[k]
 			}
 		}
 	}
@@ -279,11 +284,11 @@ func (r *reader) keyspace(n *yaml.Node) (k Keyspace) {
 			_, err = store.ParseDurability(k.Durability)
 		}
 		if err != nil {
-			r.errorf(f.value, "%s", store.AsError(err).Msg)
+			r.errorf(f.value, "%s", withAdvice(err))
 		}
 	}
 	if k.Name == "" || k.Mode == "" {
-		r.errorf(n, "a keyspace needs a name and a mode")
+		r.missingf(n, "a keyspace needs a name and a mode")
 	}
 	return k
 }
@@ -300,14 +305,14 @@ func (r *reader) hypothesis(n *yaml.Node) *Hypothesis {
 			for _, p := range r.list(f.value, "probes", maxSteps) {
 				a := r.activity(p, activityWords)
 				if a.Tolerance == nil {
-					r.errorf(p, "probe %q of the hypothesis needs a tolerance", a.Name)
+					r.missingf(p, "probe %q of the hypothesis needs a tolerance", a.Name)
 				}
 				h.Probes = append(h.Probes, a)
 			}
 		}
 	}
 	if h.Title == "" {
-		r.errorf(n, "the hypothesis needs a title")
+		r.missingf(n, "the hypothesis needs a title")
 	}
 	return h
 }

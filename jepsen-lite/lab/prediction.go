@@ -32,14 +32,15 @@ func (r *reader) prediction(n *yaml.Node) *Prediction {
 		case "choices":
 			for _, c := range r.list(f.value, "choices", maxChoices) {
 				r.choice(c, p)
+				r.malformed[n] = r.malformed[n] || r.malformed[c]
 			}
 		}
 	}
 	switch {
 	case p.Ask == "" || len(p.Choices) < 2:
-		r.errorf(n, "predict needs an ask and at least two choices")
+		r.missingf(n, "predict needs an ask and at least two choices")
 	case !slices.Contains(p.Choices, p.Answer):
-		r.errorf(n, "the answer %q is not one of the choices", p.Answer)
+		r.missingf(n, "the answer %q is not one of the choices", p.Answer)
 	}
 	return p
 }
@@ -52,7 +53,7 @@ func (r *reader) choice(n *yaml.Node, p *Prediction) {
 	}
 	r.fields(n, "a choice", choiceWords)
 	if valueOf(n, "text") == nil {
-		r.errorf(n, "a choice needs a text")
+		r.missingf(n, "a choice needs a text")
 		return
 	}
 	text := r.text(valueOf(n, "text"), "the text of a choice")

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/teaching/anomaly"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
@@ -127,6 +128,10 @@ func status(ctx context.Context, c *call) (any, error) {
 		}
 	}
 	return map[string]any{"outcome": "ok", "node": nodes[0], "ready": s.GetReady(), "reasons": s.GetReasons(), "hears": alive, "leads": leads}, nil
+}
+
+func sleepFor(ctx context.Context, c *call) (any, error) {
+	return nil, sleep.For(ctx, c.time("for", 0))
 }
 
 func elapsed(_ context.Context, c *call) (any, error) {

@@ -32,7 +32,7 @@ type Watcher struct {
 	Done    func(Result)
 	// Operation is called when an operation on data begins, with its ID in the history and the name of its
 	// client. The operation uses the returned context, and calls done with its answer. Activities in the
-	// background call it concurrently.
+	// background call it concurrently. After a success on ap, Answer.Vectors has the vector of the replica.
 	Operation func(ctx context.Context, id int64, client string, call history.Call) (_ context.Context, done func(history.Answer))
 }
 
@@ -225,11 +225,19 @@ func (r *run) step(ctx context.Context, s Step) {
 		r.reportResult(result)
 		r.journal.Run = append(r.journal.Run, result)
 		if !result.Held() {
-			r.journal.deviate()
+			r.deviate()
 		}
-		if result.Tolerated != nil {
+		if a.Tolerance != nil {
 			r.reveal()
 		}
+	}
+}
+
+// deviate records that a step of the method has failed.
+func (r *run) deviate() {
+	r.journal.deviate()
+	for i := range r.openGuesses {
+		r.openGuesses[i].Refuted = true
 	}
 }
 
@@ -317,7 +325,7 @@ func (r *run) awaitBackground() {
 		r.journal.Run[b.at] = b.result
 		r.reportResult(b.result)
 		if !b.result.Held() {
-			r.journal.deviate()
+			r.deviate()
 		}
 	}
 }

@@ -23,7 +23,7 @@ func (r *reader) expandShortForms(root *yaml.Node) {
 			continue
 		}
 		for i, n := range list.Content {
-			if n.Kind == yaml.ScalarNode && functionNamed(n.Value) != nil { // such as "- heal"
+			if n.Kind == yaml.ScalarNode && !slices.Contains(stepWords, n.Value) { // such as "- heal"
 				list.Content[i] = mappingAt(n, n, mappingAt(n))
 			}
 			r.expandShortForm(list.Content[i])
@@ -39,12 +39,13 @@ func (r *reader) expandShortForm(n *yaml.Node) {
 	}
 	var called, given *yaml.Node
 	var rest []*yaml.Node
-	for pair := range slices.Chunk(n.Content, 2) {
+	for i := 0; i < len(n.Content); i += 2 {
+		pair := n.Content[i : i+2]
 		switch key := pair[0]; {
 		case slices.Contains(stepWords, key.Value):
 			rest = append(rest, pair...)
 		case functionNamed(key.Value) == nil:
-			r.errorf(key, "a step has no %q; allowed are %s, and one of the functions %s", key.Value, strings.Join(stepWords, ", "), strings.Join(FunctionNames(), ", "))
+			r.unknownField(n, i, "a step", strings.Join(stepWords, ", ")+", and one of the functions "+strings.Join(FunctionNames(), ", "))
 		case called != nil:
 			r.errorf(key, "a step calls one function, and this one has %s and %s; begin the second with a hyphen (-)", called.Value, key.Value)
 		default:

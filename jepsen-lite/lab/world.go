@@ -57,6 +57,7 @@ type world struct {
 	mu       sync.Mutex
 	clients  map[string]*client.Client // by the node that they send to
 	sessions map[string]*session
+	reads    map[readKey]lastRead
 	last     int // last process number used in the history
 	rules    []link.Rule
 	faults   []openFault
@@ -73,10 +74,37 @@ type session struct {
 	name    string
 	process int
 
-	mu       sync.Mutex
-	token    string
-	contexts map[string][]byte   // causal context of the last read, by key
-	covers   map[string][]string // values that this read returned, by key
+	mu    sync.Mutex
+	token string
+}
+
+// readKey identifies the reads of a key by a session or, without a session, by a client.
+type readKey struct{ session, client, key string }
+
+func readKeyOf(arguments values) readKey {
+	k := readKey{session: arguments.text("session"), key: arguments.text("key")}
+	if k.session == "" {
+		k.client = clientName(arguments)
+	}
+	return k
+}
+
+// lastRead is the successful ap read whose values a write with after-read replaces.
+type lastRead struct {
+	context []byte
+	values  []string
+}
+
+func (w *world) lastRead(k readKey) lastRead {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.reads[k]
+}
+
+func (w *world) setLastRead(k readKey, read lastRead) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.reads[k] = read
 }
 
 // firstProcess is larger than the process numbers that a load uses.
@@ -87,7 +115,7 @@ func newWorld(c Cluster) *world {
 	return &world{
 		cluster: c, history: t, rec: history.NewRecorder(t), last: firstProcess,
 		keyspaces: map[string]shard.Keyspace{}, clients: map[string]*client.Client{}, sessions: map[string]*session{},
-		locks: map[string]*client.Lock{}, names: map[int64]string{},
+		locks: map[string]*client.Lock{}, names: map[int64]string{}, reads: map[readKey]lastRead{},
 	}
 }
 
@@ -263,7 +291,7 @@ func (w *world) session(name string) *session {
 		return s
 	}
 	w.last++
-	s := &session{name: name, process: w.last, contexts: map[string][]byte{}, covers: map[string][]string{}}
+	s := &session{name: name, process: w.last}
 	if name == "" {
 		s.name = fmt.Sprintf("once-%d", w.last)
 	} else {

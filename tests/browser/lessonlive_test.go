@@ -27,7 +27,7 @@ func serveLesson(t *testing.T, file []byte, classroom *webui.Classroom) (string,
 	t.Helper()
 	clusters := make(chan *localcluster.Memory, 10)
 	player := lessons.New(lessons.Config{
-		Own: &lessons.File{Name: "mine.yaml", Data: file}, Classroom: classroom, Away: 2 * time.Minute,
+		Own: []lessons.File{{Name: "mine.yaml", Data: file}}, Classroom: classroom, Away: 2 * time.Minute,
 		Cluster: func(ctx context.Context, needs *lab.Needs) (lessons.Cluster, error) {
 			c, err := localcluster.NewMemory(ctx, needs.Memory())
 			clusters <- c

@@ -141,14 +141,13 @@ cluster: {nodes: 1, keyspaces: [{name: k, mode: ap}]}
 method:
   - say: X
     predict: {ask: X, choices: [X, b], answer: X, why: X}
-    name: X
     put: {key: k/a, value: X, client: <img src=a>}
-    tolerance: {outcome: fail}
+rollbacks: [{name: X, get: k/a, tolerance: {outcome: fail}}]
 `, "X", string(quoted))))))
 	for _, selectors := range [][]string{
 		{"#title", "#reach", "#say", "#ask", "#choices button"},
-		{".answer", "#results .failure"},
-		{"#remember", `.source a[href="https://a.example/"]`},
+		{".answer"},
+		{"#remember", "#results .failure", `.source a[href="https://a.example/"]`},
 	} {
 		for _, selector := range selectors {
 			if text := p.eval(fmt.Sprintf(`document.querySelector(%q).textContent`, selector)); !strings.Contains(text, strange) {

@@ -4,6 +4,7 @@ package site
 
 import (
 	"bytes"
+	"cmp"
 	_ "embed"
 	"fmt"
 	"html/template"
@@ -41,12 +42,12 @@ type group struct {
 	Lessons []Lesson
 }
 
-// groupsOf returns the groups that have lessons, with the main path first.
+// groupsOf returns the groups that have lessons, with a teacher's own lessons first.
 func groupsOf(all []Lesson) (groups []group) {
-	for _, name := range []string{lab.MainPath, lab.More, lab.Operations} {
+	for _, name := range []string{"", lab.MainPath, lab.More, lab.Operations} {
 		lessons := slices.DeleteFunc(slices.Clone(all), func(l Lesson) bool { return lab.Group(l.Name) != name })
 		if len(lessons) > 0 {
-			groups = append(groups, group{name, lessons})
+			groups = append(groups, group{cmp.Or(name, "Lessons of this course"), lessons})
 		}
 	}
 	return groups

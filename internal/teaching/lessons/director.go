@@ -57,7 +57,10 @@ func (d *director) run(ctx context.Context, o lab.Options, wait func(ctx context
 	journal, err := d.experiment.Run(ctx, o)
 	d.endScene(ctx)
 	d.update(func(p *progress) {
-		p.Over, p.Count, p.Remember = true, len(p.Scenes), d.experiment.Remember
+		p.Over, p.Count = true, len(p.Scenes)
+		if err == nil && journal.Held() {
+			p.Remember = d.experiment.Remember
+		}
 		for _, s := range d.experiment.Sources {
 			p.Sources = append(p.Sources, Link{Text: s.Title, Href: s.URL})
 		}
@@ -185,6 +188,9 @@ func (d *director) onOperation(ctx context.Context, id int64, client string, c h
 func (d *director) onReveal(g lab.Guess) {
 	a := answer{Scene: d.unanswered[0], Answer: g.Answer, Why: g.Why}
 	d.unanswered = d.unanswered[1:]
+	if g.Refuted { // the scene shows the step that has failed
+		return
+	}
 	d.update(func(p *progress) {
 		s := &p.Scenes[len(p.Scenes)-1] // it is done if the run was interrupted between two scenes
 		s.Answers = append(s.Answers, a)

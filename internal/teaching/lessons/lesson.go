@@ -91,7 +91,11 @@ func (l *lesson) run(ctx context.Context, cfg Config) {
 		_ = await(ctx, l.quit) // either ends the lesson
 	})
 	close(l.ready)
-	watcher := lab.Watcher{Predict: l.predict, Reveal: func(g lab.Guess) { l.classroom.Solve(g.Ask, g.Answer, g.Why) }}
+	watcher := lab.Watcher{Predict: l.predict, Reveal: func(g lab.Guess) {
+		if !g.Refuted {
+			l.classroom.Solve(g.Ask, g.Answer, g.Why)
+		}
+	}}
 	_, _ = l.director.run(ctx, lab.Options{Cluster: cluster, LookupEnv: os.LookupEnv, Watcher: watcher}, l.waitForScene) // the page shows failures
 	<-ctx.Done()
 	stopPage()

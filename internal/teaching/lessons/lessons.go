@@ -14,6 +14,8 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,13 +32,13 @@ type Config struct {
 	Cluster func(context.Context, *lab.Needs) (Cluster, error)
 	// Away is how long a lesson continues while no browser listens. The default is 15 seconds.
 	Away time.Duration
-	// Own is a lesson that is not part of the program, or nil. Its name is OwnName.
-	Own *File
+	// Own has the lessons that are not part of the program. Their names are own, own-2 and so on.
+	Own []File
 	// Classroom, if it is not nil, gets the questions of the lessons.
 	Classroom *webui.Classroom
 }
 
-// OwnName is the name of the lesson in Config.Own.
+// OwnName is the name of the first lesson in Config.Own.
 const OwnName = "own"
 
 // File is the file of a lesson.
@@ -100,21 +102,29 @@ func (p *Player) Run(ctx context.Context) error {
 	}
 }
 
-// List describes the lessons, in the recommended order. The lesson in Config.Own is the first and is
+// List describes the lessons, in the recommended order. Those of Config.Own come first and are
 // selected.
 func (p *Player) List() (list []webui.Lesson) {
-	for _, name := range append([]string{OwnName}, lab.Lessons()...) {
+	for _, name := range append(p.ownNames(), lab.Lessons()...) {
 		if e, err := p.load(name); err == nil {
-			list = append(list, webui.Lesson{Name: name, Title: e.Title, Description: e.Description, Tags: e.Tags, Group: lab.Group(name), Remember: e.Remember, Next: lab.Next(name), Selected: name == OwnName})
+			list = append(list, webui.Lesson{Name: name, Title: e.Title, Description: e.Description, Tags: e.Tags, Group: lab.Group(name), Remember: e.Remember, Next: lab.Next(name), Selected: lab.Group(name) == ""})
 		}
 	}
 	return list
 }
 
+// ownNames returns the names of the lessons in Config.Own.
+func (p *Player) ownNames() (names []string) {
+	for i := range p.cfg.Own {
+		names = append(names, strings.TrimSuffix(fmt.Sprint(OwnName, "-", i+1), "-1"))
+	}
+	return names
+}
+
 // load returns a lesson. It returns NotFound if there is no lesson with this name.
 func (p *Player) load(name string) (*lab.Experiment, error) {
-	if own := p.cfg.Own; own != nil && name == OwnName {
-		return lab.Parse(own.Name, own.Data)
+	if i := slices.Index(p.ownNames(), name); i >= 0 {
+		return lab.Parse(p.cfg.Own[i].Name, p.cfg.Own[i].Data)
 	}
 	return loadLesson(name)
 }

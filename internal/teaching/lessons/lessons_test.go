@@ -55,7 +55,7 @@ type testPlayer struct {
 func newPlayer(t *testing.T, away time.Duration) testPlayer {
 	t.Helper()
 	r := testPlayer{made: make(chan *recordingCluster, 10)}
-	r.Player = lessons.New(lessons.Config{Away: away, Own: &lessons.File{Name: "mine.yaml", Data: []byte(lessonstest.StaleRead)}, Cluster: func(ctx context.Context, needs *lab.Needs) (lessons.Cluster, error) {
+	r.Player = lessons.New(lessons.Config{Away: away, Own: []lessons.File{{Name: "mine.yaml", Data: []byte(lessonstest.StaleRead)}}, Cluster: func(ctx context.Context, needs *lab.Needs) (lessons.Cluster, error) {
 		m, err := localcluster.NewMemory(ctx, localcluster.MemoryConfig{Nodes: needs.Nodes, Latency: time.Millisecond})
 		if err != nil {
 			return nil, err

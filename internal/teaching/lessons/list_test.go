@@ -22,3 +22,15 @@ func TestListHasWhatToRememberAndTheNextLesson(t *testing.T) {
 		}
 	}
 }
+
+func TestListBeginsWithAllOwnLessons(t *testing.T) {
+	file := func(title string) lessons.File {
+		return lessons.File{Name: "mine.yaml", Data: []byte("{description: d, method: [], title: " + title + "}")}
+	}
+	list := lessons.New(lessons.Config{Own: []lessons.File{file("A"), file("B")}}).List()
+	for i, want := range []string{"own A", "own-2 B"} {
+		if l := list[i]; l.Name+" "+l.Title != want || !l.Selected {
+			t.Errorf("got %+v, want %s", l, want)
+		}
+	}
+}

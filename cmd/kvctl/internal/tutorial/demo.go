@@ -57,7 +57,7 @@ type demo struct {
 	web     string // address of the page; "" for no page
 	webAny  bool   // if the port is taken, use another
 
-	lesson    *lessons.File      // of --lesson, or nil
+	lessons   []lessons.File     // of --lesson
 	homework  challenge.Homework // the challenges of the page
 	classroom string             // address of the students' page; "" for no page
 
@@ -70,7 +70,8 @@ func (cs *Commands) Demo() *cobra.Command { return (&demo{ui: cs.ui, execute: cs
 func (d *demo) command() *cobra.Command {
 	var nodes int
 	var tour bool
-	var lesson, homework string
+	var homework string
+	var ownLessons fileList
 	var challenges []string
 	const webAt = "127.0.0.1:7070"
 	cmd := &cobra.Command{
@@ -92,7 +93,7 @@ func (d *demo) command() *cobra.Command {
 			if err := checkWeb(d.web); err != nil {
 				return err
 			}
-			if err := d.checkLessons(lesson); err != nil {
+			if err := d.checkLessons(ownLessons...); err != nil {
 				return err
 			}
 			if err := d.loadChallenges(homework, challenges); err != nil {
@@ -109,9 +110,9 @@ func (d *demo) command() *cobra.Command {
 	f.BoolVar(&tour, "tour", false, "play the tour, even on a terminal")
 	f.StringVar(&d.report, "keep", "demo-report", "directory for the tour's report and histories")
 	f.StringVar(&d.web, "web", webAt, "loopback address of the web page, or none (without --web: another port if this one is taken, and no page with --tour)")
-	f.StringVar(&lesson, "lesson", "", "file of a lesson that the page shows beside its own (default: none)")
+	f.Var(&ownLessons, "lesson", "file of a lesson that the page shows beside its own; may be repeated (default: none)")
 	f.StringArrayVar(&challenges, "challenge", nil, "file of a challenge that the page offers after the built-in ones; may be repeated (default: none)")
-	f.StringVar(&homework, "homework", "",
+	f.Var((*oneFile)(&homework), "homework",
 		"file of a homework: the page offers only its challenges, in the variant of the student (default: none)")
 	f.StringVar(&d.classroom, "classroom", "", "let students vote on the questions of lessons, at this address of this machine (without a value: its first address, port 7071)")
 	f.Lookup("classroom").NoOptDefVal = ownAddress

@@ -75,7 +75,7 @@ func (d *demo) show(ctx context.Context, c *localcluster.Memory, do func() error
 	if err != nil {
 		return errors.Join(err, server.Close())
 	}
-	player := lessons.New(lessons.Config{Own: d.lesson, Classroom: classroom})
+	player := lessons.New(lessons.Config{Own: d.lessons, Classroom: classroom})
 	challenges := challenge.NewServer(challenge.Config{Homework: d.homework})
 	p := webui.New(webui.Config{
 		Name: "demo", Cluster: c, Breaker: c, Lessons: player, Judge: checkers.Judge{}, Classroom: classroom,
@@ -129,29 +129,29 @@ func (d *demo) classroomAddress(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// checkLessons reads the file of --lesson, if there is one. It returns the errors of kvctl lab verify,
+// checkLessons reads the files of --lesson. It returns the errors of kvctl lab verify,
 // and Invalid if --lesson or --classroom is given without a page.
-func (d *demo) checkLessons(file string) error {
-	if (file != "" || d.classroom != "") && !hasPage(d.web) {
+func (d *demo) checkLessons(files ...string) error {
+	if (len(files) > 0 || d.classroom != "") && !hasPage(d.web) {
 		return &store.Error{Code: store.Invalid, Msg: "--lesson and --classroom need the page, which the tour does not open by itself", Try: "kvctl demo on a terminal, without --tour, or with --web 127.0.0.1:7070"}
 	}
-	if file == "" {
-		return nil
+	for _, file := range files {
+		e, data, err := experiment(file)
+		if err != nil {
+			return err
+		}
+		if e.Needs == nil {
+			return &store.Error{Code: store.Invalid, Op: "lab", Msg: file + " needs no cluster, so the page has nothing to show", Try: "kvctl lab run " + file}
+		}
+		printWarnings(d.ui, e.Warnings)
+		d.lessons = append(d.lessons, lessons.File{Name: file, Data: data})
 	}
-	e, data, err := experiment(file)
-	if err != nil {
-		return err
-	}
-	if e.Needs == nil {
-		return &store.Error{Code: store.Invalid, Op: "lab", Msg: file + " needs no cluster, so the page has nothing to show", Try: "kvctl lab run " + file}
-	}
-	d.lesson = &lessons.File{Name: file, Data: data}
 	return nil
 }
 
-// lessonPath returns the path of the page on which the lesson of --lesson is played, or "".
+// lessonPath returns the path of the page on which the first lesson of --lesson is played, or "".
 func (d *demo) lessonPath() string {
-	if d.lesson == nil {
+	if len(d.lessons) == 0 {
 		return ""
 	}
 	return "/lesson/" + lessons.OwnName + "/"

@@ -186,8 +186,8 @@ func (cs *Commands) labNewCommand() *cobra.Command {
 	}
 }
 
-// warnOfAnswerKeys prints warnings to standard error.
-func warnOfAnswerKeys(ui *cli.Console, warnings []string) {
+// printWarnings prints warnings to standard error.
+func printWarnings(ui *cli.Console, warnings []string) {
 	for _, warning := range warnings {
 		ui.Progress("warning: %s", warning)
 	}
@@ -216,7 +216,7 @@ func (cs *Commands) labVerifyCommand() *cobra.Command {
 					wrong = errors.Join(wrong, err)
 					continue
 				}
-				warnOfAnswerKeys(cs.ui, e.AnswerKeyWarnings())
+				printWarnings(cs.ui, append(e.AnswerKeyWarnings(), e.Warnings...))
 				all = append(all, lessonOf(name, e))
 			}
 			if wrong != nil {

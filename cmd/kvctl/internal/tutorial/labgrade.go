@@ -59,9 +59,9 @@ func (cs *Commands) labGradeCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&csv, "csv", "grades.csv", "file for the grades, with a line for each student and challenge")
 	cmd.Flags().StringArrayVar(&files, "challenge", nil, "file of a challenge to grade besides the built-in ones; may be repeated (default: none)")
-	cmd.Flags().StringVar(&homework, "homework", "",
+	cmd.Flags().Var((*oneFile)(&homework), "homework",
 		"file of a homework: grade only its challenges, in the variant of each student (default: none)")
-	cmd.Flags().StringVar(&roster, "roster", "", "list or CSV file of the students: report unknown names, and add a line for each missing student (default: none)")
+	cmd.Flags().Var((*oneFile)(&roster), "roster", "list or CSV file of the students: report unknown names, and add a line for each missing student (default: none)")
 	cmd.Flags().StringVar(&encoding, "encoding", "", "encoding of the roster, such as windows-1250 (default: detected)")
 	return cmd
 }

@@ -63,6 +63,7 @@ func (cs *Commands) labRunCommand(use, short string, stepping bool) *cobra.Comma
 			if r.page != "" && e.Needs == nil {
 				return &store.Error{Code: store.Invalid, Op: "lab", Msg: "--page replays a cluster, and this experiment has none", Try: "without --page"}
 			}
+			printWarnings(cs.ui, e.Warnings)
 			r.name, r.lines = args[0], bufio.NewScanner(cs.ui.In)
 			r.asStory = !r.verbose && slices.ContainsFunc(e.Method, lessons.BeginsScene)
 			return r.run(cmd.Context(), e)
@@ -123,19 +124,14 @@ func (r *labRun) run(ctx context.Context, e *lab.Experiment) error {
 // not be written, if the run did not complete, or if an assertion, a rollback or a checker failed.
 func (r *labRun) conclude(j *lab.Journal, e *lab.Experiment, began time.Time) error {
 	verdict, unwritten := r.writeFiles(j, e, began)
-	right, asked := 0, 0
-	for _, g := range j.Predictions {
-		if g.Given != "" {
-			asked++
-			if g.Right() {
-				right++
-			}
-		}
-	}
-	if r.ui.WantsJSON() {
+	failure := failureOf(j, verdict)
+	switch {
+	case r.ui.WantsJSON():
 		r.ui.PrintJSON(j)
-	} else {
-		r.summary(j, right, asked)
+	case failure != "":
+		r.failureSummary(j, failure)
+	default:
+		r.summary(j)
 		r.ending(e)
 	}
 	switch {
@@ -145,14 +141,39 @@ func (r *labRun) conclude(j *lab.Journal, e *lab.Experiment, began time.Time) er
 		return fmt.Errorf("the run was interrupted; %d of %d rollbacks were done", len(j.Rollbacks)-len(j.NotRolledBack()), len(e.Rollbacks))
 	case j.Status == lab.Aborted:
 		return fmt.Errorf("the run crashed: %s", j.Crash)
-	case !j.Held() || len(j.NotRolledBack()) > 0 || verdict == check.Fail:
+	case failure != "":
 		return cli.ErrFailed
 	}
 	return nil
 }
 
-func (r *labRun) summary(j *lab.Journal, right, asked int) {
-	if r.asStory && j.Held() && len(j.NotRolledBack()) == 0 {
+// failureOf returns why a run has failed, or "" if it has succeeded.
+func failureOf(j *lab.Journal, verdict check.Verdict) string {
+	switch {
+	case j.Status == lab.Interrupted || j.Status == lab.Aborted:
+		return "it was " + string(j.Status)
+	case !j.Held():
+		return format.Count(len(j.Unmet()), "step") + " did not go as planned"
+	case len(j.NotRolledBack()) > 0:
+		return "a rollback did not succeed"
+	case verdict == check.Fail:
+		return "a checker found a fault, which the report shows"
+	}
+	return ""
+}
+
+// summary prints the result of a successful run.
+func (r *labRun) summary(j *lab.Journal) {
+	right, asked := 0, 0
+	for _, g := range j.Predictions {
+		if g.Given != "" {
+			asked++
+			if g.Right() {
+				right++
+			}
+		}
+	}
+	if r.asStory {
 		if asked > 0 {
 			r.say("\nYou answered %d of %s right.", right, format.Count(asked, "question"))
 		}
@@ -164,14 +185,18 @@ func (r *labRun) summary(j *lab.Journal, right, asked int) {
 			held++
 		}
 	}
-	line := fmt.Sprintf("%s %s held in %s", r.ui.Mark(j.Held()), format.Count(held, "assertion"), format.Duration(time.Duration(j.Duration*float64(time.Second))))
-	if s := j.SteadyStates; j.Held() && s.Before != nil && s.After != nil {
+	line := fmt.Sprintf("%s %s held in %s", r.ui.Mark(true), format.Count(held, "assertion"), format.Duration(time.Duration(j.Duration*float64(time.Second))))
+	if s := j.SteadyStates; s.Before != nil && s.After != nil {
 		line += "; the hypothesis held before and after"
 	}
 	if asked > 0 {
 		line += fmt.Sprintf("; %d of %d predictions right", right, asked)
 	}
 	fmt.Fprintln(r.ui.Out, line)
+}
+
+func (r *labRun) failureSummary(j *lab.Journal, failure string) {
+	r.say("\n%s The run failed: %s.", r.ui.Mark(false), failure)
 	for _, u := range j.Unmet() {
 		fmt.Fprintf(r.ui.Out, "  did not hold: %s\n", u.Name)
 	}
@@ -355,7 +380,14 @@ func (r *labRun) choose(ctx context.Context, indent string, p lab.Prediction) st
 	return ""
 }
 
+// noAnswer replaces an answer that the run has refuted.
+const noAnswer = "The answer is not shown, because this run does not confirm it."
+
 func (r *labRun) reveal(g lab.Guess) {
+	if g.Refuted {
+		r.prose("    ", noAnswer)
+		return
+	}
 	mark := "→"
 	if g.Given != "" {
 		mark = r.ui.Mark(g.Right())

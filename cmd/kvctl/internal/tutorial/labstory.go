@@ -68,6 +68,10 @@ func (s *story) predict(ctx context.Context, p lab.Prediction) string {
 }
 
 func (s *story) reveal(g lab.Guess) {
+	if g.Refuted {
+		s.paragraph(noAnswer)
+		return
+	}
 	answer := "Answer: " + g.Answer
 	switch {
 	case g.Right():
@@ -109,7 +113,7 @@ func (s *story) done(result lab.Result) {
 	case !slices.Contains(silentFunctions, function):
 		s.item(result.Describe())
 	}
-	warnOfAnswerKeys(s.ui, result.Warnings)
+	printWarnings(s.ui, result.Warnings)
 }
 
 // failure prints an activity that did not go as the experiment says.
@@ -139,7 +143,7 @@ func (r *labRun) done(result lab.Result) {
 	if result.Exception != "" {
 		r.say("      %s", result.Exception)
 	}
-	warnOfAnswerKeys(r.ui, result.Warnings)
+	printWarnings(r.ui, result.Warnings)
 }
 
 // proseWidth returns the number of characters in a line of prose: 96, unless the terminal is narrower.
