@@ -26,7 +26,7 @@ func (r *Replica) Inspect() (inside.Replica, error) {
 	if err != nil {
 		return inside.Replica{}, r.opError(err, "inspect")
 	}
-	out := inside.Replica{Node: r.cfg.Node, Mode: store.CP.String(), Role: s.Role, Term: s.Term, Commit: commit}
+	out := inside.Replica{Node: r.cfg.Node, Mode: store.CP.String(), Role: s.Role, PreVote: r.group.AwaitsPreVotes(s), Term: s.Term, Commit: commit}
 	for _, e := range tail {
 		shown := describeEntry(e)
 		shown.Index, shown.Term, shown.Committed = e.Index, e.Term, e.Index <= commit

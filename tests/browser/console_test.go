@@ -45,6 +45,20 @@ func (p *tab) checkConsole() {
 	}
 }
 
+// checkConsoleOnAProjector checks that the five nodes, their controls and the answers need no scrolling.
+func (p *tab) checkConsoleOnAProjector() {
+	p.t.Helper()
+	if evaluate[int](p, "innerWidth") < 1280 {
+		return
+	}
+	p.Resize(1280, 720)
+	evaluate[bool](p, "(scrollTo(0, 0), true)")
+	if *screenshots != "" {
+		p.Screenshot(filepath.Join(*screenshots, "console.png"))
+	}
+	p.checkInWindow("#views, #map, #heal, #nodes tr, .answer")
+}
+
 // waitAnswer waits until the answer that a customer sees contains all texts.
 func (p *tab) waitAnswer(customer string, texts ...string) {
 	p.t.Helper()
@@ -68,33 +82,34 @@ func cutsOffTwoNodes(p *tab) {
 	p.press("#cut-off", "\r")
 	p.waitText("#net", "The network is cut: n1, n2 | n3, n4, n5.")
 	p.waitText("#availability", "available on n3, n4, n5")
-	p.waitText("#ann-side", "2 of 5 nodes: no majority")
-	p.waitText("#ben-side", "3 of 5 nodes: a majority")
-	p.waitFor(`document.querySelector('#map [data-client="Ann"][data-at="n1"]') && document.querySelector('#map [data-client="Ben"][data-at="n5"]')`)
+	p.waitText("#ada-side", "2 of 5 nodes: no majority")
+	p.waitText("#bob-side", "3 of 5 nodes: a majority")
+	p.waitFor(`document.querySelector('#map [data-client="Ada"][data-at="n1"]') && document.querySelector('#map [data-client="Bob"][data-at="n5"]')`)
 }
 
 func writesOnBothSides(p *tab) {
 	p.choose("#keyspace", "orders")
 	evaluate[bool](p, `(() => {
-		const answer = document.querySelector("#ann-answer");
+		const answer = document.querySelector("#ada-answer");
 		new MutationObserver(() => answer.dataset.first ??= answer.textContent).observe(answer, {childList: true});
 		return true;
 	})()`)
-	p.press("#ann-put", "\r")
-	p.press("#ben-put", "\r")
-	p.waitAnswer("ann", "✕ put orders/home: refused after", "n1 cannot reach a majority of the nodes. Nothing was written.")
-	p.waitAnswer("ben", "● put orders/home: ok", "bread")
-	if first := evaluate[string](p, `document.querySelector("#ann-answer").dataset.first`); first != "put orders/home: asking n1…" {
-		p.t.Errorf("Ann first sees %q", first)
+	p.press("#ada-put", "\r")
+	p.press("#bob-put", "\r")
+	p.waitAnswer("ada", "✕ put orders/lunch: refused after", "n1 cannot reach a majority of the nodes. Nothing was written.")
+	p.waitAnswer("bob", "● put orders/lunch: ok", "bread")
+	if first := evaluate[string](p, `document.querySelector("#ada-answer").dataset.first`); first != "put orders/lunch: asking n1…" {
+		p.t.Errorf("Ada first sees %q", first)
 	}
 	p.waitPicture("- - bread bread bread")
+	p.checkConsoleOnAProjector()
 	p.checkConsole()
 
 	p.choose("#keyspace", "carts")
-	p.press("#ann-put", "\r")
-	p.press("#ben-put", "\r")
-	p.waitAnswer("ann", "● put carts/home: ok", "milk")
-	p.waitAnswer("ben", "● put carts/home: ok", "bread")
+	p.press("#ada-put", "\r")
+	p.press("#bob-put", "\r")
+	p.waitAnswer("ada", "● put carts/lunch: ok", "milk")
+	p.waitAnswer("bob", "● put carts/lunch: ok", "bread")
 	p.waitText("#availability", "carts (ap): available on all nodes; replicas differ in 1 key")
 	p.waitPicture("milk milk bread bread bread")
 }
@@ -109,8 +124,8 @@ func resolvesTheConflict(p *tab) {
 	if below := evaluate[float64](p, `document.querySelector("#resolve h3").getBoundingClientRect().top - document.querySelector("#heal").getBoundingClientRect().bottom`); below < 0 || below > 60 {
 		p.t.Errorf("the conflict is %v px below the button that has caused it", below)
 	}
-	p.press("#ann-get", "\r")
-	p.waitAnswer("ann", "● get carts/home: ok", "Conflict: 2 values", "milk", "bread")
+	p.press("#ada-get", "\r")
+	p.waitAnswer("ada", "● get carts/lunch: ok", "Conflict: 2 values", "milk", "bread")
 	p.waitText("#checkers", "not checked")
 	p.checkConsole()
 	p.fill("#merged", "both")
@@ -118,8 +133,8 @@ func resolvesTheConflict(p *tab) {
 	p.waitPicture("both both both both both")
 	p.waitFor(`document.querySelector("#resolve").textContent === ""`)
 	p.choose("#keyspace", "orders")
-	p.press("#ann-get", "\r")
-	p.waitAnswer("ann", "● get orders/home: ok", "bread")
+	p.press("#ada-get", "\r")
+	p.waitAnswer("ada", "● get orders/lunch: ok", "bread")
 }
 
 // barsAgree checks that the chart has a bar for each row of the table of numbers, with the median as its
@@ -204,14 +219,14 @@ func TestConsoleLooksInside(t *testing.T) {
 	}
 
 	p.choose("#keyspace", "orders")
-	p.press("#ben-put", "\r")
+	p.press("#bob-put", "\r")
 	p.waitText("#inside", "leader")
 	p.waitFor(`[...document.querySelectorAll("#inside tr:has(.committed .chip)")].map((row) => row.dataset.node).join() === "n3,n4,n5"`)
 	look("cp")
 
 	p.choose("#keyspace", "carts")
-	p.press("#ann-put", "\r")
-	p.press("#ben-put", "\r")
+	p.press("#ada-put", "\r")
+	p.press("#bob-put", "\r")
 	p.waitText(`#inside [data-node="n2"] .siblings`, "n1:1")
 	p.waitText(`#inside [data-node="n3"] .siblings`, "n5:1")
 	look("ap")

@@ -25,21 +25,21 @@ const shownCommands = `(() => {
 		button.dispatchEvent(new PointerEvent("pointerenter"));
 		told.push(document.querySelector(place + " code").textContent);
 	};
-	const op = (...ids) => ids.forEach((id) => near(at("ann-" + id), "#ann-kvctl"));
+	const op = (...ids) => ids.forEach((id) => near(at("ada-" + id), "#ada-kvctl"));
 	const change = (id, value) => { at(id).value = value; at(id).dispatchEvent(new Event("change")); };
-	const name = (word) => { at("key").value = at("ann-value").value = word; };
-	at("ann-at").value = "";
+	const name = (word) => { at("key").value = at("ada-value").value = word; };
+	at("ada-at").value = "";
 	at("blind").checked = true;
 	for (const word of ["-5", "--blind", "it's", 'say "hi"', "a\\b", "two words", "$HOME", "#", "*", "é"]) { name(word); op("put", "get"); }
 	name("it's");
-	at("ann-value").value = "-5";
+	at("ada-value").value = "-5";
 	op("put");
 	for (const button of document.querySelectorAll("#resolve button:not(.copy)")) near(button, "#resolve");
 	op("get");
 	name("nothing");
 	op("delete");
 	name("milk");
-	at("ann-at").value = "n1";
+	at("ada-at").value = "n1";
 	document.querySelector('input[value="bounded:2s"]').checked = true;
 	op("put", "get");
 	change("keyspace", "orders");
@@ -63,7 +63,7 @@ func TestEveryCommandShownIsOneThatWasTried(t *testing.T) {
 	p.waitText("#typed", "the prompt of kvctl demo")
 	p.choose("#keyspace", "carts")
 	p.fill("#key", "it's")
-	p.focus("#ann-at")
+	p.focus("#ada-at")
 	p.waitText("#resolve", "Conflict: 2 values")
 	file := filepath.Join(root, "internal", "frontend", "webui", "testdata", "commands.txt")
 	tried, err := os.ReadFile(file)
@@ -149,50 +149,50 @@ func (p *tab) pressUntil(button, answer string) {
 	p.t.Helper()
 	for said := ""; !strings.Contains(said, answer); {
 		must(p.t, p.ctx.Err())
-		evaluate[bool](p, `(document.querySelector("#ann-answer").replaceChildren(), true)`)
+		evaluate[bool](p, `(document.querySelector("#ada-answer").replaceChildren(), true)`)
 		p.press(button, "\r")
-		p.waitFor(`document.querySelector("#ann-answer .outcome")`)
-		said = evaluate[string](p, `document.querySelector("#ann-answer").textContent`)
+		p.waitFor(`document.querySelector("#ada-answer .outcome")`)
+		said = evaluate[string](p, `document.querySelector("#ada-answer").textContent`)
 	}
 }
 
 func readsAndWrites(p *tab) {
 	p.choose("#keyspace", "orders")
-	p.pressUntil("#ann-put", "● put orders/home: ok")
+	p.pressUntil("#ada-put", "● put orders/lunch: ok")
 	for _, to := range [][2]string{{kb.ArrowRight, "eventual"}, {kb.ArrowLeft, "strong"}} { // the selection wraps around
 		p.press("#dial input:checked", to[0])
-		p.pressUntil("#ann-get", "served "+to[1])
+		p.pressUntil("#ada-get", "served "+to[1])
 	}
-	p.pressUntil("#ann-delete", "● delete orders/home: ok")
+	p.pressUntil("#ada-delete", "● delete orders/lunch: ok")
 	p.waitFor(`[...document.querySelectorAll("#replicas tr")].every((r) => r.textContent.includes("no value"))`)
 
 	p.choose("#keyspace", "carts")
-	p.pressUntil("#ann-put", "● put carts/home: ok")
-	p.waitMark(".mark.ok", "Ann")
-	p.pressUntil("#ann-get", "● get carts/home: ok")
-	p.focus("#ann-delete")
-	const after = "kvctl delete carts/home --context " // followed by the context of the read
-	p.waitText("#ann-kvctl code", after)
-	p.press("#ann .typed summary", "\r")
-	p.press("#ann-kvctl .copy", "\r")
+	p.pressUntil("#ada-put", "● put carts/lunch: ok")
+	p.waitMark(".mark.ok", "Ada")
+	p.pressUntil("#ada-get", "● get carts/lunch: ok")
+	p.focus("#ada-delete")
+	const after = "kvctl delete carts/lunch --context " // followed by the context of the read
+	p.waitText("#ada-kvctl code", after)
+	p.press("#ada .typed summary", "\r")
+	p.press("#ada-kvctl .copy", "\r")
 	for copied := ""; !strings.HasPrefix(copied, after); {
 		must(p.t, p.ctx.Err())
 		copied = evaluate[string](p, `navigator.clipboard.readText()`)
 	}
-	p.pressUntil("#ann-put", "● put carts/home: ok")
-	p.pressUntil("#ann-put", "● put carts/home: ok") // replaces the first value
+	p.pressUntil("#ada-put", "● put carts/lunch: ok")
+	p.pressUntil("#ada-put", "● put carts/lunch: ok") // replaces the first value
 	p.waitFor(`[...document.querySelectorAll("#replicas tr")].every((r) => r.querySelectorAll(".value").length === 1)`)
 	p.press("#dial input:checked", kb.ArrowRight+kb.ArrowRight+kb.ArrowRight) // strong, which ap does not have
-	p.pressUntil("#ann-get", "✕ get carts/home: refused")
+	p.pressUntil("#ada-get", "✕ get carts/lunch: refused")
 	p.press("#dial input:checked", kb.ArrowLeft+kb.ArrowLeft+kb.ArrowLeft)
-	p.waitMark(".mark.fail", "Ann")
+	p.waitMark(".mark.fail", "Ada")
 }
 
 func pausesTheTimeline(p *tab) {
 	p.press("#freeze", "\r")
-	p.press("#ann-session", "\r")
-	p.pressUntil("#ann-get", "● get carts/home: ok")
-	const another = `document.querySelector("%s").textContent.includes("Ann 2")`
+	p.press("#ada-session", "\r")
+	p.pressUntil("#ada-get", "● get carts/lunch: ok")
+	const another = `document.querySelector("%s").textContent.includes("Ada 2")`
 	p.waitFor(fmt.Sprintf(another, "#log"))
 	moved := fmt.Sprintf(another, "#timeline")
 	if evaluate[bool](p, `new Promise((drawn) => new MutationObserver(() => drawn(`+moved+`)).observe(document.querySelector("#timeline"), {childList: true}))`) {
@@ -208,7 +208,7 @@ func pausesTheTimeline(p *tab) {
 func savesWhatWasDone(p *tab, killed string) {
 	p.focus("#save")
 	saved := evaluate[string](p, `fetch(document.activeElement.href).then((r) => r.text())`)
-	for _, step := range []string{"kill " + killed, "restart " + killed, "delay n1<->n2", "put carts/home"} {
+	for _, step := range []string{"kill " + killed, "restart " + killed, "delay n1<->n2", "put carts/lunch"} {
 		if !strings.Contains(saved, step) {
 			p.t.Errorf("%q is not in the experiment:\n%s", step, saved)
 		}

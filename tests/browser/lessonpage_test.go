@@ -216,3 +216,27 @@ method:
 	}
 	p.CheckSilent()
 }
+
+func TestFiveReplicasFitAProjector(t *testing.T) {
+	linktest.Bulk(t)
+	p := openLesson(t, browsertest.Start(t), save(t, lessonstest.Record(t, "x", []byte(`title: Five nodes
+description: d
+reach: Each client reaches one node.
+cluster: {nodes: 5, keyspaces: [{name: log, mode: cp}, {name: carts, mode: ap}]}
+method:
+  - transfer-leader: {keyspace: log, to: n1}
+  - {say: The leader is cut off., put: {client: Ada, at: n1, key: log/x, value: one}}
+  - partition: n1,n2|n3,n4,n5
+  - sleep: 3s
+  - inside: log/x
+  - {say: Both sides write., clear: true, put: {client: Ada, at: n1, key: carts/x, value: tea}}
+  - put: {client: Bob, at: n5, key: carts/x, value: jam}
+  - inside: carts/x
+`))))
+	for i, want := range [][2]string{{"tbody", "pre-candidate"}, {`[data-client="Bob"]`, "0\t0\t0\t0\t1"}} {
+		p.waitScene(i+1, "done")
+		p.waitText("#inside "+want[0], want[1])
+		p.lookAt(fmt.Sprint("five-", i+1), 1280, "light")
+		p.key(kb.ArrowRight)
+	}
+}

@@ -101,6 +101,10 @@ func (p lessonTab) checkLayout(name string) {
 	if over := browsertest.Evaluate[float64](p.Tab, `innerWidth < 1280 ? 0 : document.documentElement.scrollHeight - innerHeight`); over > 0 {
 		p.T.Errorf("%s is %v px higher than the window", name, over)
 	}
+	const hidden = `((e) => innerWidth < 1280 || !e ? 0 : e.scrollHeight - e.clientHeight)(document.querySelector("#inside"))`
+	if over := browsertest.Evaluate[float64](p.Tab, hidden); over > 0 {
+		p.T.Errorf("%s hides %v px of the replicas", name, over)
+	}
 }
 
 func (p lessonTab) shiftKey(key string) {

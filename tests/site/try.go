@@ -72,7 +72,6 @@ func tryPage(prelude []byte, files []string, size int) ([]byte, error) {
 		`href="icon.svg"`, `href="`+icon+`"`,
 		`<script type="module" src="page.js"></script>`+"\n", "",
 		`<body>`, `<body class="local">`,
-		`<header>`, `<header>`+"\n"+`  <nav aria-label="Site"><a href="index.html">← Lessons and manual</a></nav>`,
 		`connecting…`, ``,
 		`<label class="theme">`, `<label class="theme">Time passes <select id="speed"><option value="1">as usual</option><option value="5">5 × as fast</option></select></label>`+"\n  "+`<label class="theme">`,
 		`<main id="main">`, intro.String()+`<main id="main" hidden>`,

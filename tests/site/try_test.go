@@ -98,18 +98,18 @@ func TestUsersTryACut(t *testing.T) {
 			p.until(`document.querySelector("#main").checkVisibility() && document.querySelectorAll("#nodes td.ready").length === 3`)
 			p.press("#partition button")
 			p.until(`document.querySelector("#net").textContent === "The network is cut: n1 | n2, n3." && document.querySelector("#availability").textContent.includes("available on n2, n3")`)
-			p.press("#ann-put")
-			p.press("#ben-put")
-			p.until(`["ann", "ben"].every((name) => document.querySelector("#" + name + "-answer :is(.ok, .fail, .unknown)"))`)
-			// Ann's outcome is unknown if n1 was the leader, and otherwise a refusal.
-			if !p.holds(`document.querySelector("#ann-answer .ok") === null && document.querySelector("#ben-answer .ok") !== null`) {
+			p.press("#ada-put")
+			p.press("#bob-put")
+			p.until(`["ada", "bob"].every((name) => document.querySelector("#" + name + "-answer :is(.ok, .fail, .unknown)"))`)
+			// Ada's outcome is unknown if n1 was the leader, and otherwise a refusal.
+			if !p.holds(`document.querySelector("#ada-answer .ok") === null && document.querySelector("#bob-answer .ok") !== null`) {
 				t.Fatalf("only the majority should write: %s", browsertest.Evaluate[string](p.Tab, `document.querySelector("#main").innerText`))
 			}
 			p.check()
 			p.press("#heal")
 			p.until(`[...document.querySelectorAll("#replicas tr")].filter((row) => row.textContent.includes("bread")).length === 3`)
 			p.press("#to-keys")
-			p.until(`document.querySelector('#key-list a[href$="key=home"]')`)
+			p.until(`document.querySelector('#key-list a[href$="key=lunch"]')`)
 			p.press("#key-list a")
 			p.until(`document.querySelectorAll("#key-replicas [data-state=same]").length === 3 && document.querySelector("#key-changes").textContent.includes("bread")`)
 			p.press("#to-console")

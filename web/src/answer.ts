@@ -47,7 +47,7 @@ function succeeded(o: Operation, r: Reply): Element[] {
 
 // explain returns why an operation failed, and what to try next.
 function explain(e: Failure, cause?: Cause): [why: string, next: string] {
-  if (e.code === "SessionUnreachable") return ["This node is missing a write that this customer has already seen.", "the previous node, Heal all, or New session"];
+  if (e.code === "SessionUnreachable") return ["This node is missing a write that this client has already seen.", "the previous node, Heal all, or New session"];
   if (e.code === "TooStale") return ["This node cannot prove that its value is new enough.", "another node, Heal all, or a weaker level"];
   if (e.code === "LevelUnsupported") return ["This keyspace does not offer this level.", "another level, or a cp keyspace"];
   if (cause && (e.code === "Unavailable" || e.code === "Unknown")) return [cause.why, cause.next];

@@ -11,9 +11,9 @@ export const lessonsView = h("div", { id: "lesson-list", class: "view catalog", 
 
 const entry = (href: string, title: string, text: string, ...more: Node[]) => h("li", {}, h("a", { href }, h("strong", {}, title), ...more, h("span", {}, text)));
 
-// showLessons lists the lessons by group, in the order of the server. The user's own lesson comes first.
+// showLessons lists the lessons by group, in the order of the server. The user's own lessons come first.
 export function showLessons(all: Lesson[]): void {
-  const groupOf = (l: Lesson) => (l.selected ? "Your lesson" : l.group);
+  const groupOf = (l: Lesson) => (l.selected ? "Your lessons" : l.group);
   const names = new Set([...all.filter((l) => l.selected), ...all].map(groupOf));
   groups.replaceChildren(...[...names].flatMap((name) => [
     h("h2", {}, name),

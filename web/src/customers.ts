@@ -4,7 +4,7 @@ import * as answer from "./answer";
 import { at, command, h, operand, options, quote, say, tells } from "./dom";
 import { blind, key, keyspace, level, mode, usual } from "./key";
 import { side } from "./links";
-import { Operation, Session, begin, contextOf, inTurn, person, replace, send } from "./sessions";
+import { Operation, Session, begin, contextOf, inTurn, people, person, replace, send } from "./sessions";
 
 interface Customer extends Session {
   goods: string; // what this customer puts
@@ -13,7 +13,7 @@ interface Customer extends Session {
 }
 
 const customer = (name: string, goods: string): Customer => ({ ...person(name), goods, offered: goods, puts: new Map() });
-const customers = [customer("Ann", "milk"), customer("Ben", "bread")];
+const customers = [customer(people[0], "milk"), customer(people[1], "bread")];
 
 const part = <T extends Element = HTMLElement>(c: Customer, name: string) => at<T>(`${c.id}-${name}`);
 const node = (c: Customer) => part<HTMLSelectElement>(c, "at").value;
@@ -69,12 +69,12 @@ export function show(s: State): void {
 
 // separate moves the second customer to the other side if a new cut has left both on the same one.
 function separate(s: State): void {
-  const [ann, ben] = customers as [Customer, Customer];
-  if (!node(ann) || !node(ben) || part(ben, "at") === document.activeElement) return;
-  const near = side(s, node(ann)), far = s.nodes.find((n) => n.state !== "unreachable" && !near.includes(n.id));
-  if (!far || !near.includes(node(ben))) return;
-  part<HTMLSelectElement>(ben, "at").value = far.id;
-  part(ben, "answer").replaceChildren(h("p", {}, `${ben.name} now uses ${far.id}, so there is one customer on each side of the cut.`));
+  const [ada, bob] = customers as [Customer, Customer];
+  if (!node(ada) || !node(bob) || part(bob, "at") === document.activeElement) return;
+  const near = side(s, node(ada)), far = s.nodes.find((n) => n.state !== "unreachable" && !near.includes(n.id));
+  if (!far || !near.includes(node(bob))) return;
+  part<HTMLSelectElement>(bob, "at").value = far.id;
+  part(bob, "answer").replaceChildren(h("p", {}, `${bob.name} now uses ${far.id}, so there is one client on each side of the cut.`));
 }
 
 // locate says which nodes each customer's node can talk to.

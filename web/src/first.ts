@@ -1,17 +1,16 @@
 // The first screen: two clients use one key of the cluster, on cp or on ap, and one button cuts the network.
+import { palette } from "./answer";
 import { KeyView, Keyspace, Refused, Reply, State, ask } from "./api";
 import { Card, offer } from "./card";
 import { each, h, say } from "./dom";
 import { Mode, guide } from "./guide";
 import { separated, side } from "./links";
 import { clusterState } from "./live";
-import { Palette } from "./palette";
 import { drawPicture } from "./picture";
-import { Operation, Session, begin, inTurn, person, replace, send } from "./sessions";
+import { Operation, Session, begin, firstKey as key, inTurn, people, person, replace, send } from "./sessions";
 
-const key = "lunch";
 const keyspaces: Record<Mode, string> = { cp: "orders", ap: "carts" }; // as in kvctl demo
-const dishes = ["pizza", "soup", "rice", "taco", "curry", "fish", "bread", "eggs", "pasta", "salad"];
+const dishes = ["pizza", "soup", "rice", "taco", "curry", "fish", "stew", "eggs", "pasta", "salad"]; // the console puts other values
 const maxChoices = 3; // values of a conflict that have a button
 const retryMS = 1500; // pause before a replica that did not answer is asked again
 
@@ -30,8 +29,7 @@ let held: KeyView | undefined; // the key at each replica
 let mode: Mode = "cp";
 const tried = new Set<Mode>();
 
-const palette = new Palette();
-const clients = [newClient("Ada", 0), newClient("Bob", 1)] as const;
+const clients = [newClient(people[0], 0), newClient(people[1], 1)] as const;
 const network = h("button", { type: "button", id: "first-network", click: () => void cutOrHeal() });
 const fact = h("span"), next = h("strong"), choices = h("span", { class: "keep" });
 const line = h("div", { id: "first-guide", class: "banner", tabindex: -1 }, h("p", { role: "status" }, fact, " ", next), choices);

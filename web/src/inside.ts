@@ -7,12 +7,15 @@ export interface Entry { index: number; term: number; committed: boolean; op: st
 export interface Sibling { dot: string; value: string }
 export interface Replica {
   node: string; problem?: string; mode?: "cp" | "ap";
-  role?: string; term?: number; commit?: number; log?: Entry[];
+  role?: string; pre_vote?: boolean; term?: number; commit?: number; log?: Entry[];
   actor?: string; vector?: Record<string, number>; closed?: boolean; siblings?: Sibling[]; more_siblings?: number;
 }
 
+// Client has the writes that a client has read or made, and its latest successful operation.
+export interface Client { name: string; vector: Record<string, number>; do: string; values: string[] }
+
 // Inside is what the table shows. key is KEYSPACE/KEY. A note follows the name of its node, such as "stopped".
-export interface Inside { key: string; replicas: Replica[]; notes?: Record<string, string> }
+export interface Inside { key: string; replicas: Replica[]; clients?: Client[]; notes?: Record<string, string> }
 
 const maxEntries = 6;
 const drawn = new WeakMap<HTMLElement, string>(); // what each place shows, as JSON
@@ -23,6 +26,7 @@ export function drawInside(place: HTMLElement, inside: Inside, palette: Palette)
   if (drawn.get(place) === json) return;
   drawn.set(place, json);
   const logs = inside.replicas.some((r) => r.mode === "cp");
+  place.classList.toggle("crowded", inside.replicas.length > 3);
   place.replaceChildren(...(inside.replicas.length === 0 ? [] : logs ? drawLogs(inside, palette) : drawVectors(inside, palette)));
 }
 
@@ -32,6 +36,8 @@ function row({ notes }: Inside, r: Replica, width: number, details: string[], ce
   const head = h("th", { scope: "row" }, h("strong", {}, r.node), ...details.map((d) => h("small", {}, d)), ...(note ? [h("small", { class: "warning" }, note)] : []));
   return h("tr", { "data-node": r.node }, head, ...(r.problem ? [h("td", { colspan: width, class: "absent" }, r.problem)] : cells));
 }
+
+const roleOf = (r: Replica) => (r.pre_vote ? "pre-candidate" : r.role);
 
 function value(text: string, palette: Palette): HTMLElement {
   const chip = palette.chip(text);
@@ -49,13 +55,14 @@ function drawLogs(inside: Inside, palette: Palette): HTMLElement[] {
     const cells = last < indexes[0]
       ? [h("td", { colspan: indexes.length, class: "absent" }, `this log ends at entry ${last}`)]
       : indexes.map((index) => drawEntry(r.log?.find((e) => e.index === index), inside.key, palette));
-    return row(inside, r, indexes.length, r.role ? [`${r.role === "leader" ? "★\u00a0" : ""}${r.role}`, `term ${r.term ?? 0}`] : [], cells);
+    return row(inside, r, indexes.length, r.role ? [`${r.role === "leader" ? "★\u00a0" : ""}${roleOf(r)}`, `term ${r.term ?? 0}`] : [], cells);
   });
   return [
     h("table", { class: "logs", "aria-label": `The last entries of the Raft logs of ${inside.key}` }, h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "log entry"), ...heads)), h("tbody", {}, ...rows)),
     h("p", { class: "explanation" },
       h("span", { class: "entry committed" }, "committed"), " ", h("span", { class: "entry" }, "not known to be committed"),
-      entries.some((e) => e.op === "no-op" && indexes.includes(e.index)) ? " no-op: an empty entry" : ""),
+      entries.some((e) => e.op === "no-op" && indexes.includes(e.index)) ? " no-op: an empty entry." : "",
+      inside.replicas.some((r) => r.pre_vote) ? " A pre-candidate asks for pre-votes, and begins a new term only if a majority agrees." : ""),
   ];
 }
 
@@ -76,7 +83,7 @@ const actorsOf = (replicas: Replica[]) => [...new Set(replicas.flatMap((r) => [.
 
 function drawVectors(inside: Inside, palette: Palette): HTMLElement[] {
   const actors = actorsOf(inside.replicas);
-  const count = (r: Replica, actor: string) => (r.vector && Object.hasOwn(r.vector, actor) ? r.vector[actor] : 0);
+  const count = (r: Replica | Client, actor: string) => (r.vector && Object.hasOwn(r.vector, actor) ? r.vector[actor] : 0);
   const rows = inside.replicas.map((r) => {
     const counts = actors.map((actor) => {
       const lacks = inside.replicas.some((other) => count(other, actor) > count(r, actor));
@@ -86,13 +93,18 @@ function drawVectors(inside: Inside, palette: Palette): HTMLElement[] {
     const rest = r.more_siblings ? `and ${r.more_siblings} more` : siblings.length === 0 ? "no value" : "";
     return row(inside, r, actors.length + 1, [], [...counts, h("td", { class: "siblings" }, ...siblings, h("small", {}, rest))]);
   });
+  const clients = (inside.clients ?? []).map((c) => h("tr", { "data-client": c.name },
+    h("th", { scope: "row" }, h("strong", {}, c.name)),
+    ...actors.map((actor) => h("td", {}, h("span", { class: "count" }, String(count(c, actor))))),
+    h("td", { class: "siblings" }, h("small", {}, `after ${c.do} `), ...c.values.map((v) => h("span", { class: "sibling" }, value(v, palette))))));
   const head = h("thead", {},
     h("tr", {}, h("td", { rowspan: 2 }), h("th", { scope: "colgroup", colspan: Math.max(1, actors.length) }, "version vector"), h("th", { scope: "col", rowspan: 2, class: "siblings" }, "values and their dots")),
     h("tr", {}, ...actors.map((actor) => h("th", { scope: "col" }, actor))));
   return [
-    h("table", { class: "vectors", "aria-label": `The version vectors and the values of ${inside.key}` }, head, h("tbody", {}, ...rows)),
+    h("table", { class: "vectors", "aria-label": `The version vectors and the values of ${inside.key}` }, head, h("tbody", {}, ...rows, ...clients)),
     h("p", { class: "explanation" },
       "A vector counts the writes from each node, to any key of the group. The dot n1:2 names the second write at n1. A count is dashed if another replica has more.",
+      clients.length > 0 ? " A client's vector counts the writes that it has seen." : "",
       inside.replicas.some((r) => r.closed) ? " Writes from before a restart are left out once all replicas have them." : ""),
   ];
 }
@@ -111,7 +123,7 @@ export function describeChange(before: Replica, after: Replica): string[] {
   const removed = old.filter((e) => e.index >= (now[0]?.index ?? 0)).filter(missingFrom(now));
   const added = now.filter((e) => e.index >= (old[0]?.index ?? 0)).filter(missingFrom(old));
   return [
-    ...(before.role !== after.role || before.term !== after.term ? [`${node} is ${after.role} in term ${after.term}.`] : []),
+    ...(roleOf(before) !== roleOf(after) || before.term !== after.term ? [`${node} is ${roleOf(after)} in term ${after.term}${after.pre_vote ? ": it asks for pre-votes" : ""}.`] : []),
     ...(removed.length > 0 ? [`${node} removes ${nameEntries(removed)}.`] : []),
     ...(added.length > 0 ? [`${node} appends ${nameEntries(added)}.`] : []),
     ...((after.commit ?? 0) > (before.commit ?? 0) ? [`${node} learns that the log is committed up to entry ${after.commit}.`] : []),

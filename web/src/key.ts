@@ -1,15 +1,16 @@
-// The key that the customers use: its keyspace, its name, and the level of reads.
+// The key that the clients use: its keyspace, its name, and the level of reads.
 import { Keyspace, State, server } from "./api";
 import { at, h, options, say, set } from "./dom";
+import { firstKey } from "./sessions";
 
 // Level describes a consistency level: its guarantee, an anomaly that it allows, and a lesson that shows it.
 interface Level { value: string; name: string; promise: string; allows?: string; lesson?: string }
 
 const levels: Level[] = [
-  { value: "eventual", name: "eventual", promise: "The node answers at once from its own copy.", allows: "The value may be old. Even the customer's own write may be missing.", lesson: "read-your-writes" },
-  { value: "monotonic", name: "monotonic", promise: "A read is never older than the customer's earlier reads.", allows: "The customer's own last write may be missing.", lesson: "read-your-writes" },
-  { value: "read-your-writes", name: "read your writes", promise: "A read includes the customer's own writes.", allows: "A write of another customer may appear and then disappear.", lesson: "monotonic-reads" },
-  { value: "causal", name: "causal", promise: "A read includes all that the customer has written or read, and its causes.", allows: "The newest writes of other customers may be missing.", lesson: "cap" },
+  { value: "eventual", name: "eventual", promise: "The node answers at once from its own copy.", allows: "The value may be old. Even the client's own write may be missing.", lesson: "read-your-writes" },
+  { value: "monotonic", name: "monotonic", promise: "A read is never older than the client's earlier reads.", allows: "The client's own last write may be missing.", lesson: "read-your-writes" },
+  { value: "read-your-writes", name: "read your writes", promise: "A read includes the client's own writes.", allows: "A write of another client may appear and then disappear.", lesson: "monotonic-reads" },
+  { value: "causal", name: "causal", promise: "A read includes all that the client has written or read, and its causes.", allows: "The newest writes of other clients may be missing.", lesson: "cap" },
   { value: "bounded:2s", name: "bounded 2 s", promise: "The value is at most two seconds out of date.", allows: "Writes of the last two seconds may be missing.", lesson: "pacelc" },
   { value: "quorum", name: "quorum", promise: "A read returns the newest value in a majority of the nodes.", allows: "While a write is in progress, one read may see it and the next one may not. With last-writer-wins, wrong clocks can let an earlier write win.", lesson: "quorum" },
   { value: "strong", name: "strong", promise: "Linearizable: each operation takes effect at one instant between " +
@@ -29,6 +30,7 @@ export const mode = () => space()?.mode;
 
 // init calls changed after the user has chosen another key, keyspace or level.
 export function init(changed: () => void): void {
+  at<HTMLInputElement>("key").value = firstKey;
   for (const { value, name } of levels) at("dial").append(h("label", {}, h("input", { type: "radio", name: "level", value }), h("span", {}, name)));
   at("keyspace").addEventListener("change", usualLevel);
   at("choice").addEventListener("input", explain);

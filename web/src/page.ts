@@ -1,4 +1,4 @@
-// The page of a cluster: it connects the event stream to the parts of the page. The header and the log of the
+// The page of a cluster: it connects the event stream to the parts of the page. The summary and the log of the
 // console are here, too.
 import { Began, Ended, Entry, Keyspace, Listener, Recorded, Refused, State, ask, lesson as played, listen } from "./api";
 import * as customers from "./customers";
@@ -38,7 +38,7 @@ function availability(k: Keyspace, nodes: number): string {
   return facts.join("; ");
 }
 
-function header(s: State): void {
+function summary(s: State): void {
   say(at("name"), `${s.name ? `· ${s.name} ` : ""}· ${s.nodes.length} nodes${s.from ? `, seen from ${s.from}` : ""}`);
   each(at("availability"), s.keyspaces, (k) => k.name, () => h("li", {}, h("span"), " ", h("span")), (el, k) => {
     const whole = k.groups.every((g) => g.serving.length === s.nodes.length);
@@ -99,7 +99,7 @@ measure.init();
 start.init();
 const listener: Listener = {
   hello: (anew, now) => {
-    say(at("line"), "● live");
+    say(at("line"), "");
     document.body.dataset.live = "yes";
     timeline.hello(anew, now);
     if (anew) at("log").replaceChildren();
@@ -114,7 +114,7 @@ const listener: Listener = {
   },
   state: (s) => {
     vectors.learn(s);
-    header(s);
+    summary(s);
     start.show(s);
     key.show(s);
     customers.show(s);

@@ -1,10 +1,10 @@
 // The types of a recorded run, as internal/teaching/spacetime and internal/teaching/anomaly describe them.
-import { Replica } from "./inside";
+import { Client, Replica } from "./inside";
 
 export interface Run { nodes: string[]; ops: Op[]; messages: Message[]; states: ClusterState[]; inside?: RecordedReplica[]; now: number }
 export interface Op {
   id: number; client: string; node: string; do: string; key: string; group?: string; value?: string; level?: string; w?: string; begin: number;
-  end?: number; outcome?: "ok" | "fail" | "unknown"; code?: string; values?: string[]; round_trips: number;
+  end?: number; outcome?: "ok" | "fail" | "unknown"; code?: string; values?: string[]; round_trips: number; seen?: Record<string, number>;
 }
 export interface Message {
   op?: number; kind: string; from: string; to: string; sent: number; arrived: number; lost?: boolean; reply?: boolean; value?: string;
@@ -25,6 +25,17 @@ export function stateAt(run: Run, t: number): ClusterState | undefined {
 // replicasAt returns the inside of the replicas of a key at a time of a run. It returns none before the key is used.
 export function replicasAt(run: Run, key: string, t: number): Replica[] {
   return run.nodes.flatMap((node) => run.inside?.filter((r) => r.key === key && r.node === node && r.t <= t).pop() ?? []);
+}
+
+// clientsAt returns the version vectors of the clients that have used an ap key up to a time of a run.
+export function clientsAt(run: Run, key: string, t: number): Client[] {
+  const clients = new Map<string, Client>();
+  for (const op of run.ops.filter((o) => o.key === key && o.seen && (o.end ?? 0) <= t)) {
+    const vector = { ...clients.get(op.client)?.vector };
+    for (const [actor, n] of Object.entries(op.seen!)) vector[actor] = Math.max(n, vector[actor] ?? 0);
+    clients.set(op.client, { name: op.client, vector, do: op.do, values: op.value ? [op.value] : op.values ?? [] });
+  }
+  return [...clients.values()];
 }
 
 // valuesOf returns the values of a run in the order in which they appear. A longer run only adds values at

@@ -1,10 +1,11 @@
-// The sessions of this page: the customers, and the shop, which resolves conflicts. Each session sends
+// The sessions of this page: the clients, and the shop, which resolves conflicts. Each session sends
 // the token that its previous operation returned.
 import { Reply, ask } from "./api";
 
 export interface Session {
   name: string; // for display
   id: string;
+  tag: string; // tells the sessions of several browsers and views apart
   number: number; // counts the sessions that this person has begun
   token: string;
   read?: { place: string; context: string }; // context of the last read, and its keyspace and key
@@ -13,16 +14,18 @@ export interface Session {
 
 export interface Operation { do: "get" | "put" | "delete"; at: string; keyspace: string; key: string; value: string; level: string; blind: boolean }
 
-const browser = Math.random().toString(36).slice(2, 6); // tells the sessions of several browsers apart
+// The first screen and the console have the same people, and begin with the same key.
+export const people = ["Ada", "Bob"] as const, firstKey = "lunch";
+
 const own = new Map<string, string>(); // names for display, by client
 
 export function person(name: string): Session {
-  const s: Session = { name, id: name.toLowerCase(), number: 0, token: "", last: Promise.resolve() };
+  const s: Session = { name, id: name.toLowerCase(), tag: Math.random().toString(36).slice(2, 6), number: 0, token: "", last: Promise.resolve() };
   begin(s);
   return s;
 }
 
-const client = (s: Session) => `${s.id}-${browser}${s.number > 1 ? ` ${s.number}` : ""}`;
+const client = (s: Session) => `${s.id}-${s.tag}${s.number > 1 ? ` ${s.number}` : ""}`;
 
 // begin starts a new session, which has read and written nothing.
 export function begin(s: Session): void {
@@ -36,6 +39,9 @@ export const isOwn = (client: string) => own.has(client);
 
 // label returns the name of a client for display.
 export const label = (client: string) => own.get(client) ?? client;
+
+// firstNamesake returns the first client of this page that has the same name for display, or else the client itself.
+export const firstNamesake = (client: string) => [...own.keys()].find((other) => own.get(other) === own.get(client)) ?? client;
 
 // inTurn calls f after the previous operation of the session has ended.
 export function inTurn<T>(s: Session, f: () => Promise<T>): Promise<T> {

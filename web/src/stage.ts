@@ -5,7 +5,7 @@ import { drawInside } from "./inside";
 import { sides } from "./network";
 import { Palette } from "./palette";
 import { drawPicture } from "./picture";
-import { ClusterState, replicasAt, Run, stateAt, valuesOf } from "./run";
+import { clientsAt, ClusterState, replicasAt, Run, stateAt, valuesOf } from "./run";
 import { clientsOf, keysOf, momentsOf } from "./scenes";
 
 // Shot is the part of a run that the stage shows.
@@ -59,7 +59,7 @@ function draw(shot: Shot, palette: Palette): void {
   at("picture").hidden = inside;
   at("inside").hidden = !inside;
   say(at("replicas-title"), shot.inside ? `Inside the replicas of ${shot.inside}` : inside ? "Inside the replicas" : "What each replica holds now");
-  if (shot.inside !== undefined) drawInside(at("inside"), { key: shot.inside, replicas: replicasAt(run, shot.inside, until), notes: state && faultsOf(state) }, palette);
+  if (shot.inside !== undefined) drawInside(at("inside"), { key: shot.inside, replicas: replicasAt(run, shot.inside, until), clients: clientsAt(run, shot.inside, until), notes: state && faultsOf(state) }, palette);
   else if (state) drawPicture(at("picture"), { state, keys: keysOf(run, ops, until), clients: clientsOf(ops, until), palette, hideAbilities: shot.asking });
   at("diagram").hidden = at("save-diagram").hidden = ops.length === 0;
   at("no-requests").hidden = ops.length > 0;

@@ -1,5 +1,5 @@
 // The views of the page, and the navigation between them. The fragment of the URL names the view. The
-// console is #main and its header, which index.html contains.
+// console is #main and its footer, which index.html contains.
 import { Lesson, State, lesson } from "./api";
 import * as catalog from "./catalog";
 import { at, h, set } from "./dom";

@@ -2,7 +2,7 @@
 // faults that were in force.
 import { Began, Ended, Entry, State } from "./api";
 import { at, set, svg } from "./dom";
-import { isOwn, label } from "./sessions";
+import { firstNamesake, isOwn, label } from "./sessions";
 
 const span = 60_000; // ms
 const lane = 22, left = 92, top = 16; // px; the labels of link faults are above top
@@ -50,7 +50,7 @@ export function show(s: State): void {
 }
 
 export function began(o: Began): void {
-  const client = o.client.replace(/^(load-\d+ \S+) .*/, "$1"); // the clients of a measurement share the row of their node
+  const client = firstNamesake(o.client).replace(/^(load-\d+ \S+) .*/, "$1"); // the clients of a measurement share the row of their node
   ops.set(o.id, { ...o, client });
   for (const [id, old] of ops) {
     if (old.t > now() - 5 * span) break;

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"strconv"
+	"strings"
 	"sync"
 )
 
@@ -42,6 +44,21 @@ func (a *Actors) Name(actor string) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return cmp.Or(a.names[actor], fmt.Sprintf("actor %.6s", actor))
+}
+
+// Vector parses a version vector as a replica prints it, and names its actors. closed reports whether the vector
+// leaves out ended actors.
+func (a *Actors) Vector(text string) (vector map[string]uint64, closed bool) {
+	vector = map[string]uint64{}
+	for dot := range strings.SplitSeq(text, ",") {
+		actor, number, _ := strings.Cut(dot, ":")
+		if n, err := strconv.ParseUint(number, 10, 64); actor == "closed" {
+			closed = true
+		} else if err == nil {
+			vector[a.Name(actor)] = n
+		}
+	}
+	return vector, closed
 }
 
 // Names returns the names of all learned actors, by actor.

@@ -54,7 +54,7 @@ func logRows(key string, replicas []Replica) [][]string {
 		if r.Problem != "" {
 			continue
 		}
-		upper, lower := []string{r.Node, r.Role}, []string{"", fmt.Sprint("term ", r.Term)}
+		upper, lower := []string{r.Node, r.roleName()}, []string{"", fmt.Sprint("term ", r.Term)}
 		for _, index := range indexes {
 			command, operands := "-", ""
 			if i := slices.IndexFunc(r.Log, func(e Entry) bool { return e.Index == index }); i >= 0 {
@@ -68,6 +68,13 @@ func logRows(key string, replicas []Replica) [][]string {
 		rows = append(rows, upper, lower)
 	}
 	return rows
+}
+
+func (r Replica) roleName() string {
+	if r.PreVote {
+		return "pre-candidate"
+	}
+	return r.Role
 }
 
 // cells returns the two lines of an entry in a table. They name the key only if it is not the given one.
@@ -125,7 +132,7 @@ func Summary(replicas []Replica) string {
 			for _, e := range r.Log {
 				last = e.Index
 			}
-			parts = append(parts, fmt.Sprintf("%s is %s in term %d, with entries up to %d, committed up to %d", r.Node, r.Role, r.Term, last, r.Commit))
+			parts = append(parts, fmt.Sprintf("%s is %s in term %d, with entries up to %d, committed up to %d", r.Node, r.roleName(), r.Term, last, r.Commit))
 		default:
 			row := vectorRows([]Replica{r})[1]
 			parts = append(parts, fmt.Sprintf("%s has %s and %s", r.Node, row[1], row[2]))

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -48,7 +47,7 @@ func problemOf(err error) string {
 
 // Inspected converts the response of a node. actors learns the node's actor, and names all actors.
 func Inspected(node string, r *kvpb.InspectResponse, actors *inside.Actors) inside.Replica {
-	out := inside.Replica{Node: node, Mode: r.GetMode(), Role: r.GetRole(), Term: r.GetTerm(), Commit: r.GetCommit(), MoreSiblings: int(r.GetMoreSiblings())}
+	out := inside.Replica{Node: node, Mode: r.GetMode(), Role: r.GetRole(), PreVote: r.GetPreVote(), Term: r.GetTerm(), Commit: r.GetCommit(), MoreSiblings: int(r.GetMoreSiblings())}
 	for _, e := range r.GetLog() {
 		out.Log = append(out.Log, inside.Entry{
 			Index: e.GetIndex(), Term: e.GetTerm(), Committed: e.GetIndex() <= out.Commit,
@@ -59,15 +58,8 @@ func Inspected(node string, r *kvpb.InspectResponse, actors *inside.Actors) insi
 		return out
 	}
 	actors.Learn(node, r.GetGroup(), r.GetActor())
-	out.Actor, out.Vector = actors.Name(r.GetActor()), map[string]uint64{}
-	for dot := range strings.SplitSeq(r.GetVector(), ",") {
-		actor, number, _ := strings.Cut(dot, ":")
-		if n, err := strconv.ParseUint(number, 10, 64); actor == "closed" {
-			out.Closed = true
-		} else if err == nil {
-			out.Vector[actors.Name(actor)] = n
-		}
-	}
+	out.Actor = actors.Name(r.GetActor())
+	out.Vector, out.Closed = actors.Vector(r.GetVector())
 	for _, s := range r.GetSiblings() {
 		actor, number, _ := strings.Cut(s.GetDot(), ":")
 		out.Siblings = append(out.Siblings, inside.Sibling{Dot: actors.Name(actor) + ":" + number, Value: s.GetValue()})

@@ -2,6 +2,7 @@ package spacetime
 
 import (
 	"context"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/inside"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
 // maxInsides limits the recorded states of replicas. Beyond it the oldest is dropped that is no longer current.
@@ -29,6 +31,18 @@ func (r *Recorder) Watch(ctx context.Context, name string) {
 	if r.use(key{keyspace, rest}) {
 		r.Sync(ctx)
 	}
+}
+
+// seenBy returns Op.Seen. A writer does not see the writes that its replica has from other nodes.
+func (r *Recorder) seenBy(op *operation) map[string]uint64 {
+	if len(op.vectors) == 0 {
+		return nil
+	}
+	seen, _ := r.actors.Vector(op.vectors[0])
+	if op.Do != string(history.Get) {
+		maps.DeleteFunc(seen, func(actor string, _ uint64) bool { return !strings.HasPrefix(actor+" ", op.servedBy+" ") })
+	}
+	return seen
 }
 
 // inspectLocal records the replicas of a node in this process, and reports whether one has changed. The caller

@@ -56,6 +56,9 @@ type Recorder struct {
 type operation struct {
 	Op
 	tapped *tap.Operation // nil if messages are not recorded
+
+	servedBy string
+	vectors  []string // of the response
 }
 
 func (op *operation) release() {
@@ -122,6 +125,7 @@ func (r *Recorder) Operation(ctx context.Context, id int64, client string, call 
 	return ctx, func(a history.Answer) {
 		r.update(func() bool {
 			op.End, op.Outcome, op.Code, op.Values = r.now(), a.Outcome, a.Code, returnedBy(a)
+			op.servedBy, op.vectors = a.ServedBy, a.Vectors
 			if op.Node = cmp.Or(op.Node, a.ServedBy); op.tapped != nil {
 				op.tapped.End()
 				op.RoundTrips = op.tapped.RoundTrips(op.Node)
@@ -140,7 +144,7 @@ func (r *Recorder) recordElections(k key) string {
 	}
 	name := group.String()
 	if !slices.ContainsFunc(r.elections, func(e *operation) bool { return e.Group == name }) {
-		r.elections = append(r.elections, &operation{Op{Group: name}, r.local.Tap().Elections(group, r.changed)})
+		r.elections = append(r.elections, &operation{Op: Op{Group: name}, tapped: r.local.Tap().Elections(group, r.changed)})
 	}
 	return name
 }
@@ -212,6 +216,7 @@ func (r *Recorder) Run() Run {
 	run := Run{Nodes: r.cluster.Nodes(), Ops: make([]Op, len(r.ops)), Messages: r.messages(), States: append([]State{}, r.states...)}
 	for i, op := range r.ops {
 		run.Ops[i] = op.Op
+		run.Ops[i].Seen = r.seenBy(op)
 	}
 	run.Inside, run.Now = slices.Clone(r.insides), r.now()
 	return run

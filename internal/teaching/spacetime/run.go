@@ -39,6 +39,8 @@ type Op struct {
 	Code       store.Code    `json:"code,omitempty"`
 	Values     []string      `json:"values,omitempty"` // that a read returned
 	RoundTrips int           `json:"round_trips"`      // between nodes, one after the other, before the answer
+	// Seen has, after a success on ap, the version vector of a read or the dot of a write.
+	Seen map[string]uint64 `json:"seen,omitempty"`
 }
 
 // Message is a message between two nodes that an operation has caused, or one of an election in the group

@@ -5,8 +5,8 @@ description: >-
   write is lost in one run, and survives in the next.
 tags: [cp, raft, log, partition, unknown]
 remember: >-
-  A write without an answer may be in a log, but not committed. If the next leader has the entry, it
-  survives. If not, it is overwritten. The client cannot tell which.
+  A write without an answer may be in a log, but not committed. Until a leader commits it, a later leader can
+  overwrite it, even if a majority has it. The client cannot tell which will happen.
 reach: Ada and Eve always reach n1, and Bob n2. They try no other node.
 sources:
   - title: Diego Ongaro and John Ousterhout, In Search of an Understandable Consensus Algorithm (2014)
@@ -32,8 +32,8 @@ method:
 
   - clear: true
     say: >-
-      The leader n1 appends each write to its log, and sends the entry to the followers. Once a
-      majority has it, the entry is committed. Each election begins a new term. Eve bids 60 in an auction.
+      Each election begins a new term. The leader n1 appends each write to its log, and sends it to the followers.
+      An entry of the leader's own term is committed once a majority has it. Eve bids 60 in an auction.
     put: {client: Eve, at: n1, key: auction/bid, value: Eve 60, timeout: 10s}
     tolerance: {outcome: ok}
   - converged: auction
@@ -51,8 +51,8 @@ method:
         - {text: "in the log of n1, committed", if: {type: jsonpath, path: "$.n1.log[?@.value == 'Ada 70'].committed", expect: true}}
       answer: in the log of n1, not committed
       why: >-
-        n1 appended it, but one copy is no majority. Then n1 stepped down, and alone it cannot win an
-        election.
+        n1 appended it, but one copy is no majority. Then n1 stepped down. As a pre-candidate it asks whether the
+        others would vote for it. Nobody answers this pre-vote, so it begins no new term.
     transfer-leader: {keyspace: auction, to: n1}
   - partition: "n1|n2,n3"
   # Ada gives up before n1 steps down. Otherwise n1 would pass her request on, and the heal would deliver it.
@@ -89,27 +89,31 @@ method:
 
   - clear: true
     say: >-
-      A second run. n1 is made the leader again, and is cut off just as Ada bids 75. Again she gets no answer.
-      But this time n2 and n3 cannot reach each other either, so nobody is elected.
+      A second run. n1 leads again, and is cut off just as Ada bids 75. Again she gets no answer, and only n1 has
+      her entry. But this time n3 and n2 crash, so nobody is elected.
     transfer-leader: {keyspace: auction, to: n1}
   - converged: auction
-  - partition: "n1|n2|n3"
+  - kill: n3
+  - partition: "n1|n2,n3"
   - cas: {client: Ada, at: n1, key: auction/bid, expect: Bob 65, value: Ada 75, timeout: 200ms}
     tolerance: {outcome: unknown}
+  # A partition only delays the append, as with TCP. The crash breaks the connection, and then n1 gives up.
+  - kill: n2
   - inside: auction/bid
-    pauses: {before: 1s}
+    pauses: {before: 3s}
     tolerance: {type: jsonpath, path: "$.*.log[?@.value == 'Ada 75'].committed", expect: false}
 
   - predict:
-      ask: n1 and n2 can reach each other again, and elect a leader. What happens to Ada's entry this time?
+      ask: The partition ends, and n2 restarts without Ada's entry. Nothing else fails. What happens to the entry?
       choices:
         - {text: it is committed, if: {value: Ada 75}}
         - {text: it is overwritten, if: {value: Bob 65}}
       answer: it is committed
       why: >-
-        The winner needs the vote of n1, and n1 votes for no log that is behind its own. So the new leader has
-        Ada's entry. It commits it together with an entry of its own term.
-    partition: "n1,n2|n3"
+        n1 votes for no log that is behind its own, so only n1 can win. Then it sends Ada's entry to n2. That entry
+        is from an older term, so it is committed only together with an entry of the new term.
+    heal: {}
+  - start: n2
   - leader: {keyspace: auction, among: [n1, n2], within: 30s}
   - get: {client: Ada, at: n1, key: auction/bid, level: strong, timeout: 20s}
     tolerance: {value: Ada 75}
@@ -118,12 +122,13 @@ method:
     tolerance: {type: jsonpath, path: "$.n1.log[?@.value == 'Ada 75' && @.committed == true]"}
 
   - say: >-
-      The network heals, and n3 catches up. In both runs, Ada got no answer and n1 held her entry. Only the
-      next election decided whether it survived. That is why the outcome is called unknown.
-    heal: {}
+      n3 restarts and catches up. The commit saved Ada's entry, not the election. Had n1 crashed right after winning,
+      n2 and n3 could still have overwritten it. Figure 8 of the Raft paper even loses an entry that a majority has.
+    start: n3
   - {converged: {keyspace: auction, within: 30s}, tolerance: true}
   - inside: auction/bid
   - check: {claims: [linearizable, outcomes, raft, convergence, durability], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
   - heal
+  - start: n2,n3

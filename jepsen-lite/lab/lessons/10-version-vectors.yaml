@@ -42,7 +42,7 @@ method:
         - {text: both, if: {type: jsonpath, path: "$.n1.siblings[*]", count: 2}}
       answer: milk
       why: >-
-        Bob's write carries the vector that he has read, and that vector includes the dot n1:1. So "milk" is
+        Bob's write carries the vector that he has read, {n1: 1}, which includes the dot n1:1. So "milk" is
         after "tea", and replaces it. No clock was compared.
     skew: {node: n2, ahead: -30s}
   - get: {session: Bob, at: n2, key: carts/home, timeout: 10s}

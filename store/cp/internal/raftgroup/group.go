@@ -202,7 +202,7 @@ func (g *Group) Run(ctx context.Context, service Service) error {
 		return errors.Join(err, g.Close())
 	}
 	defer g.cfg.Mux.dogs.keep(g.dog)() // until Run returns, because what it waits for at the end may hang, too
-	observations, unobserve := observe(ra)
+	observations, unobserve := g.inst.observe(ra)
 	g.inst.raft.Store(ra)
 	close(g.inst.running)
 	defer g.cfg.Mux.running.add(g.rounds)()

@@ -128,6 +128,9 @@ func (in *inbox) dispatch(rpc raft.RPC) (raft.RPCResponse, bool) {
 	case *raft.RequestPreVoteRequest:
 		in.admitCandidate(&args.RPCHeader, args.LastLogIndex, args.LastLogTerm)
 	case *raft.TimeoutNowRequest:
+		if ra := in.inst.raft.Load(); ra != nil {
+			in.inst.transferIn.Store(ra.CurrentTerm())
+		}
 		// The request has no term. It would make the next leader's follower, or that leader itself,
 		// begin an election that ignores the leader.
 		if ra := in.inst.raft.Load(); ra != nil && leaderOf(ra) != "" && leaderOf(ra) != string(args.ID) {

@@ -26,6 +26,9 @@ type instance struct {
 	broken   chan error                // the first error that makes the member untrustworthy
 	down     chan struct{}             // closed when the member is ending
 	changed  wake.Broadcast            // leader or role changed
+
+	// For display: the terms in which the member last became a candidate, and was last told to campaign.
+	candidateIn, transferIn atomic.Uint64
 }
 
 func newInstance(group store.GroupID, node string) *instance {

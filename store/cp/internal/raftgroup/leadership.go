@@ -15,9 +15,12 @@ import (
 
 // observe returns a channel that receives a value when the leader or this replica's role changes,
 // and a function that ends this.
-func observe(ra *raft.Raft) (<-chan raft.Observation, func()) {
+func (in *instance) observe(ra *raft.Raft) (<-chan raft.Observation, func()) {
 	observations := make(chan raft.Observation, 16)
 	observer := raft.NewObserver(observations, false, func(o *raft.Observation) bool {
+		if state, ok := o.Data.(raft.RaftState); ok && state == raft.Candidate {
+			in.candidateIn.Store(ra.CurrentTerm()) // Raft waits for this function
+		}
 		switch o.Data.(type) {
 		case raft.LeaderObservation, raft.RaftState:
 			return true
@@ -26,6 +29,12 @@ func observe(ra *raft.Raft) (<-chan raft.Observation, func()) {
 	})
 	ra.RegisterObserver(observer)
 	return observations, func() { ra.DeregisterObserver(observer) }
+}
+
+// AwaitsPreVotes reports whether the member in status s is a candidate that has not begun a term of its own.
+// A transfer of leadership needs no pre-votes.
+func (g *Group) AwaitsPreVotes(s store.Status) bool {
+	return s.Role == "candidate" && g.inst.candidateIn.Load() == s.Term && g.inst.transferIn.Load() != s.Term
 }
 
 // LeaderChanged returns a channel that is closed at the next change of the leader or of this
