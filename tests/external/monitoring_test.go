@@ -88,7 +88,7 @@ func startMonitored(t *testing.T) *monitored {
 	must(t, err)
 	m.application = promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 	m.client, err = client.Open(t.Context(), client.Config{
-		Seeds: monitoredNodes, Observe: observe,
+		Seeds: monitoredNodes, Observe: observe, SampleStaleness: 1,
 		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return m.network.DialClient(ctx, addr) },
 	})
 	must(t, err)
