@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
@@ -30,6 +31,8 @@ const (
 	dumpPause   = 100 * time.Millisecond
 	dumpTimeout = 5 * time.Second // per page
 	equalRounds = 2
+	// sequentialDumps limits the replicas that are read one after the other, and so the time of a round.
+	sequentialDumps = 64
 )
 
 // replicaItems is the content of one replica, as its node dumped it.
@@ -92,13 +95,23 @@ func dumpAll(ctx context.Context, cluster Replicas, keyspaces []shard.Keyspace, 
 		k := &keyspaces[i]
 		for s := range k.Groups {
 			for _, node := range k.Members(s) {
-				c := replicaItems{node: node, keyspace: k, shard: s, since: since}
-				if err := c.read(ctx, cluster); err != nil {
-					return nil, fmt.Errorf("workload: dump %s from %s: %w", k.Name, node, err)
-				}
-				round = append(round, c)
+				round = append(round, replicaItems{node: node, keyspace: k, shard: s, since: since})
 			}
 		}
+	}
+	reads, ctx := errgroup.WithContext(ctx)
+	reads.SetLimit(1 + len(round)/sequentialDumps)
+	for i := range round {
+		c := &round[i]
+		reads.Go(func() error {
+			if err := c.read(ctx, cluster); err != nil {
+				return fmt.Errorf("workload: dump %s from %s: %w", c.keyspace.Name, c.node, err)
+			}
+			return nil
+		})
+	}
+	if err := reads.Wait(); err != nil {
+		return nil, err
 	}
 	return round, nil
 }
