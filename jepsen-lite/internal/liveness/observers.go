@@ -78,32 +78,39 @@ func (l *load) observeReplicas(cluster Cluster, node string) (stop func()) {
 	}
 }
 
-// scanReplicas returns the keys that the replicas of a node serve, from the first missing one of each group.
-func scanReplicas(ctx context.Context, cluster Cluster, node string, k *keyspace, missing []string) (found []string) {
+// scanReplicas returns the keys that the replicas of a node serve, from the first missing one of each group. It reads
+// all groups at once, because its time counts against the grace period.
+func scanReplicas(ctx context.Context, cluster Cluster, node string, k *keyspace, missing []string) []string {
 	kv, err := cluster.KV(node)
 	if err != nil {
 		return nil
 	}
-	scanned := map[uint32]bool{}
+	var scans sync.WaitGroup
+	scanned, found := map[uint32]bool{}, make([][]string, k.Groups)
 	for _, key := range missing {
-		shard := k.Shard(key)
-		if scanned[shard] || !slices.Contains(k.Members(shard), node) {
-			continue
+		if shard := k.Shard(key); !scanned[shard] && slices.Contains(k.Members(shard), node) {
+			scanned[shard] = true
+			scans.Go(func() { found[shard] = scanReplica(ctx, kv, k, key) })
 		}
-		scanned[shard] = true
-		scan := &kvpb.ReadRequest{
-			Keyspace: k.Name, Shard: shard, Prefix: keyPrefix, Key: key, Level: store.Eventual.String(),
-			Limit: store.MaxPage, KeysOnly: true, LastPage: true,
+	}
+	scans.Wait()
+	return slices.Concat(found...)
+}
+
+// scanReplica returns the keys that a node serves in the group of a key, from that key on.
+func scanReplica(ctx context.Context, kv kvpb.KVClient, k *keyspace, from string) (found []string) {
+	scan := &kvpb.ReadRequest{
+		Keyspace: k.Name, Shard: k.Shard(from), Prefix: keyPrefix, Key: from, Level: store.Eventual.String(),
+		Limit: store.MaxPage, KeysOnly: true, LastPage: true,
+	}
+	for full := true; full; {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		page, _ := kv.Read(ctx, scan) // a replica that fails shows nothing
+		cancel()
+		for _, item := range page.GetItems() {
+			found, scan.Key = append(found, item.GetKey()), item.GetKey()
 		}
-		for full := true; full; {
-			ctx, cancel := context.WithTimeout(ctx, time.Second)
-			page, _ := kv.Read(ctx, scan) // a replica that fails shows nothing
-			cancel()
-			for _, item := range page.GetItems() {
-				found, scan.Key = append(found, item.GetKey()), item.GetKey()
-			}
-			full = len(page.GetItems()) == store.MaxPage
-		}
+		full = len(page.GetItems()) == store.MaxPage
 	}
 	return found
 }
