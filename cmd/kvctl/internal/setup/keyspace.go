@@ -141,7 +141,7 @@ func (cs *Commands) createCommand() *cobra.Command {
 	cli.Complete(cmd, "mode", "cp", "ap")
 	cli.Complete(cmd, "conflict", store.PolicyNames...)
 	f.StringVar(&r.W, "w", "", "ap: replicas that must hold a write: local, majority or all (default local)")
-	f.StringVar(&r.Durability, "durability", "", "ap: "+strings.Join(store.DurabilityNames, ", ")+" (default fsync)")
+	f.StringVar(&r.Durability, "durability", "", "ap: "+strings.Join(store.DurabilityNames, ", ")+"; the default is fsync")
 	cli.Complete(cmd, "w", "local", "majority", "all")
 	cli.Complete(cmd, "durability", store.DurabilityNames...)
 	f.DurationVar(&patience, "timeout", 20*time.Second, "how long to wait until every group is ready")
