@@ -1,8 +1,10 @@
 package node_test
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -110,5 +112,21 @@ func TestNodeThatStartsInAPartitionIsReadyOnlyForAP(t *testing.T) {
 			return n3.Health()
 		})
 		a.wantCaughtUp(n3)
+	})
+}
+
+func TestRestartedNodeServesManyGroupsWithinTheGracePeriod(t *testing.T) {
+	linktest.Large(t)
+	inWorld(t, func(t *testing.T, w *world) {
+		groups := w.create("ap", 192, 3)
+		w.cut(w.far)
+		w.kill(w.far)
+		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+		defer cancel()
+		_ = w.Restart(ctx, w.far) // it cannot become ready without a majority
+
+		for _, group := range slices.Backward(groups) {
+			w.sessionAt(w.far).put("v", group)
+		}
 	})
 }

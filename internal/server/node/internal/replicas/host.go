@@ -136,7 +136,11 @@ func (h *Host) Reconcile(ctx context.Context, t shard.Topology) error {
 		return h.get(id) != nil || h.awaitsCatalog(t, wanted[id], id.Shard)
 	})
 	for i, id := range openingOrder(missing, wanted, h.cfg.Node) {
-		if err := h.start(ctx, id, wanted[id], time.Duration(i)*h.openDelay()); err != nil {
+		pause := h.openDelay()
+		if wanted[id].Mode == store.AP {
+			pause = min(pause, apOpenTime/time.Duration(len(missing)))
+		}
+		if err := h.start(ctx, id, wanted[id], time.Duration(i)*pause); err != nil {
 			return err
 		}
 	}
@@ -195,6 +199,10 @@ func openingOrder(ids []store.GroupID, in map[store.GroupID]shard.Keyspace, node
 	slices.SortFunc(ids, func(a, b store.GroupID) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), CompareIDs(a, b)) })
 	return ids
 }
+
+// apOpenTime is the time within which all ap replicas are opened, however many there are. They have no elections,
+// and must serve within the grace period of the availability guarantees.
+const apOpenTime = 3 * time.Second
 
 // openDelay is the pause between groups that are opened together, so that they do not
 // all elect at the same instant.
