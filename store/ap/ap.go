@@ -44,6 +44,7 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/storeerr"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
 	"github.com/dialkv/dialkv/store/ap/internal/replication"
@@ -180,6 +181,9 @@ func (r *Replica) Status() store.Status {
 // Behind reports whether the replica is more than a few seconds behind a member that it reaches. Members without a
 // stream count as unreachable a few seconds after since.
 func (r *Replica) Behind(since time.Time) bool {
+	if mutant.M12 {
+		return false // peers send no writes of the reused actor, so the node would never be ready
+	}
 	have, _, _ := r.views.Peek() // empty unless the replica runs
 	return r.tracker.Lag.Behind(r.tracker.Current(), have, since)
 }
