@@ -246,7 +246,7 @@ func checkLocalLevels(t *testing.T, m measured) {
 				t.Errorf("%s: %+v", what, s)
 			}
 			switch {
-			case protected && s.P50 < 10:
+			case protected && s.Max < 40: // on cp the median depends on when the next append brings the commit
 				t.Errorf("%s does not wait for the write: %+v", what, s)
 			case protected:
 			case level == "bounded": // a read may have to renew the proof of freshness
