@@ -23,7 +23,7 @@ type Shop struct {
 
 // New returns a shop on a cluster that has its two keyspaces.
 func New(ctx context.Context, c *client.Client) (*Shop, error) {
-	// The consistency levels of all reads are set here. TestClaimsDuringRandomFaults checks what they give.
+	// The consistency levels of all reads are set here. TestClaimsDuringRandomFaults checks their guarantees.
 	s := &Shop{
 		stock: c.Keyspace("stock").With(client.Prefer(
 			client.Try(store.Strong, 500*time.Millisecond),

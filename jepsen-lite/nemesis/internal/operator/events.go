@@ -167,7 +167,7 @@ func (o *Operator) setLeaderZone(ctx context.Context, r *rand.Rand) {
 	}
 }
 
-// setQuota gives a keyspace a small quota for a moment, and then one that it does not reach.
+// setQuota gives a keyspace a small quota for a moment, and then raises it far above the data.
 func (o *Operator) setQuota(ctx context.Context, r *rand.Rand) {
 	const alter = "keyspace alter %s --quota %s --timeout %v"
 	name := pick(r, o.cfg.Keyspaces)

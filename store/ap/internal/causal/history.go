@@ -143,7 +143,7 @@ func (h *History) Meet(other *History) {
 	}
 }
 
-// lower changes the base to one that it includes.
+// lower replaces the base by a prefix of it. The writes stay the same.
 func (h *History) lower(base *Closures) { h.base, h.open = base, h.Since(base) }
 
 // Rebase changes the base to the longest prefix of a list that h covers, and returns h. The writes stay the same.

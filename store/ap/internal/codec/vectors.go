@@ -70,7 +70,7 @@ func HistoryOf(pb *logpb.Vector, known *causal.Closures) (*causal.History, error
 // MaxClosed is the largest number of actors in one closure.
 const MaxClosed = 1024
 
-// EncodeClosure encodes a closure, with the number of the one that it follows.
+// EncodeClosure encodes a closure, with the number of its predecessor.
 func EncodeClosure(c causal.Closure, after uint64) ([]byte, error) {
 	pb := &logpb.Closure{After: after, Provisional: uint64(c.Provisional), Dropped: uint32(c.Dropped)}
 	for _, a := range slices.Sorted(maps.Keys(c.Ends)) {

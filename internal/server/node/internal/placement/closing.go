@@ -31,7 +31,7 @@ const (
 	closeAtOnce                      = 16 // groups
 )
 
-// CloseActors closes actors in the groups in which it is this node's turn, until ctx ends.
+// CloseActors closes actors in the groups that are crowded or in which it is this node's turn, until ctx ends.
 func (c *Controller) CloseActors(ctx context.Context) error {
 	next := time.Now().Add(closePeriod)
 	for pause := minCrowdedPause; sleep.For(ctx, min(pause, time.Until(next))) == nil; {
@@ -39,6 +39,7 @@ func (c *Controller) CloseActors(ctx context.Context) error {
 		if c.closeInGroups(ctx, due); due {
 			next = time.Now().Add(closePeriod)
 		}
+		// The pause begins to grow when the node has its replicas, or after one period.
 		if due || pause > minCrowdedPause || len(c.cfg.Replicas.IDs()) > 0 {
 			pause = min(2*pause, maxCrowdedPause)
 		}
