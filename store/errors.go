@@ -89,6 +89,10 @@ const (
 	CountUnfinished   Reason = "CountUnfinished"   // Unavailable: a node began to count, and ran out of time
 	KeyspaceFull      Reason = "KeyspaceFull"      // QuotaExceeded: the keyspace has reached its quota
 	RemovalUnfinished Reason = "RemovalUnfinished" // Unknown: the removal of a node has begun, and goes on
+	ReadOnly          Reason = "ReadOnly"          // Denied: the keyspace is read-only
+	// KeyspaceMigrated means that the groups or the mode of the keyspace have changed. The code is NoSuchKeyspace for
+	// a call to an old group, Conflict for an old context, and Compacted for an old position.
+	KeyspaceMigrated Reason = "KeyspaceMigrated"
 )
 
 func (r Reason) Error() string { return string(r) }

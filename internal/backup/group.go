@@ -110,19 +110,26 @@ func (g *Group) siblings(r *Reader) error {
 }
 
 const (
-	stagingPrefix = "restoring-"
-	stagingSuffix = len("-01234567")
+	restorePrefix, migrationPrefix = "restoring-", "migrating-"
+	stagingSuffix                  = len("-01234567")
 )
 
 // StagingName returns the name that a keyspace has while it is restored from a backup. The name ends
 // with a checksum, so that no user chooses it by accident.
-func StagingName(keyspace string) string {
-	short := []byte(keyspace)[:min(len(keyspace), store.MaxName-len(stagingPrefix)-stagingSuffix)]
-	return fmt.Sprintf("%s%s-%08x", stagingPrefix, short, crc32.Checksum(short, castagnoli))
+func StagingName(keyspace string) string { return stagingName(restorePrefix, keyspace) }
+
+// MigrationName is like StagingName, for the copy that a migration fills.
+func MigrationName(keyspace string) string { return stagingName(migrationPrefix, keyspace) }
+
+func stagingName(prefix, keyspace string) string {
+	short := []byte(keyspace)[:min(len(keyspace), store.MaxName-len(prefix)-stagingSuffix)]
+	return fmt.Sprintf("%s%s-%08x", prefix, short, crc32.Checksum(short, castagnoli))
 }
 
-// IsStaging reports whether the name is a result of StagingName.
+// IsStaging reports whether the name is a result of StagingName or MigrationName.
 func IsStaging(name string) bool {
-	rest, ok := strings.CutPrefix(name, stagingPrefix)
-	return ok && len(rest) > stagingSuffix && StagingName(rest[:len(rest)-stagingSuffix]) == name
+	prefix := name[:strings.IndexByte(name, '-')+1]
+	rest := name[len(prefix):]
+	return (prefix == restorePrefix || prefix == migrationPrefix) && len(rest) > stagingSuffix &&
+		stagingName(prefix, rest[:len(rest)-stagingSuffix]) == name
 }

@@ -40,6 +40,7 @@ const (
 	Signatures
 	ManyGroupDeps
 	Quotas
+	Migrations
 	StoredSizes
 	LeaderZone
 )
@@ -67,6 +68,7 @@ var table = [...]struct {
 	Signatures:       {5, "signing the revisions in session tokens"},
 	ManyGroupDeps:    {5, "dependencies of a cp group in more than 31 groups"},
 	Quotas:           {5, "a quota for a keyspace"},
+	Migrations:       {5, "changing the groups, mode, w or read-only setting of a keyspace"},
 	StoredSizes:      {5, "storing the size of each replica"},
 	LeaderZone:       {5, "a preferred zone for the leaders of a keyspace"},
 }

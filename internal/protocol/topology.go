@@ -41,6 +41,8 @@ func ToKeyspace(k shard.Keyspace) *kvpb.Keyspace {
 		Durability: orDefault(k.Durability),
 		LeaderZone: k.LeaderZone,
 		QuotaBytes: k.Quota,
+		ReadOnly:   k.ReadOnly,
+		OriginId:   k.OriginID,
 	}
 	for s := range uint32(len(k.Placement)) {
 		out.Placement = append(out.Placement, &kvpb.Group{Shard: s, Members: k.Listed(s)})
@@ -56,6 +58,7 @@ func FromKeyspace(k *kvpb.Keyspace) (shard.Keyspace, error) {
 		return shard.Keyspace{}, err
 	}
 	out := shard.Keyspace{ID: k.GetId(), Name: k.GetName(), Mode: mode, Groups: k.GetGroups(), LeaderZone: k.GetLeaderZone(), Quota: k.GetQuotaBytes()}
+	out.ReadOnly, out.OriginID = k.GetReadOnly(), k.GetOriginId()
 	if mode == store.AP {
 		if err := fromAP(k, &out); err != nil {
 			return shard.Keyspace{}, err
@@ -131,6 +134,9 @@ func TopologyDigest(t shard.Topology) uint64 {
 		}
 		if k.Quota != 0 {
 			add(k.Quota, "quota")
+		}
+		if k.ReadOnly {
+			add(0, "read-only")
 		}
 		add(uint64(k.Groups))
 		for s, members := range k.Placement {

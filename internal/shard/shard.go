@@ -1,12 +1,13 @@
 // Package shard maps keys to groups and groups to nodes. Clients and nodes share it, so both find
 // the same group for a key.
 //
-// The number of groups of a keyspace is fixed when it is created, and the group of a key depends
+// The number of groups is fixed for each keyspace ID, and the group of a key depends
 // only on its bytes. Keys with the same {tag} are in one group, because only the text in braces is
 // hashed: one transaction or scan can include "{u42}/cart" and "{u42}/name".
 package shard
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -41,13 +42,30 @@ type Keyspace struct {
 	Durability store.Durability // ap
 	LeaderZone string           // cp: the zone that its leaders prefer, or ""
 	Quota      uint64           // the size in bytes from which it rejects new data, or 0
+	ReadOnly   bool             // it rejects the writes of clients
+	OriginID   uint64           // its ID before the first migration, or 0
 	Placement  [][]string       // names of the nodes of each group, by shard
 	Replicas   int              // members that each group shall have; known to nodes only
 	Moves      []Move           // by shard; nil or shorter: nothing moves there; known to nodes only
 
-	FirstRevision uint64 // cp: of each group while it is empty; known to nodes only
-	FromBackup    bool   // it is or was filled by the restore of a backup; known to nodes only
+	FirstRevision uint64     // cp: of each group while it is empty; ap: above its former cp revisions; known to nodes only
+	FromBackup    bool       // it is or was filled by the restore of a backup; known to nodes only
+	Paused        bool       // calls wait for the decision of a migration; known to nodes only
+	Migration     *Migration // set in the staging keyspace of a migration; known to nodes only
 }
+
+// Migration describes the replacement of a keyspace by a copy with other groups or another mode (ADR 0027).
+type Migration struct {
+	SourceID     uint64
+	Coordinator  string // the node that runs it
+	SourcePaused bool
+}
+
+// Origin returns the ID that identifies the keyspace across migrations.
+func (k Keyspace) Origin() uint64 { return cmp.Or(k.OriginID, k.ID) }
+
+// MigratedFrom reports whether k has the data of an earlier keyspace with the same name and the given ID.
+func (k Keyspace) MigratedFrom(id uint64) bool { return k.Origin() <= id && id < k.ID }
 
 // Shard returns the number of the group that holds the key: the XXH64 (seed 0) of the key's tag, or
 // of the whole key without one, modulo the number of groups. The tag is the text between the first

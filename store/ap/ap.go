@@ -80,7 +80,7 @@ func Open(cfg Config) (*Replica, error) {
 		Node: cfg.Node, Group: cfg.Group, Placement: cfg.Placement, Policy: cfg.Policy, Durability: cfg.Durability, ManyGroupDeps: cfg.ManyGroupDeps,
 		LogBytes: cfg.LogBytes, Engine: cfg.Engine, Memory: cfg.Memory, Recent: cfg.Recent, Rounds: cfg.Rounds, Clock: cfg.Clock, Tap: cfg.Tap,
 		CompactActors: cfg.CompactActors, Ready: on.Ready, Committed: on.Committed, Emptied: on.Emptied, Refilled: on.Refilled,
-		LogBudget: cfg.LogBudget,
+		LogBudget: cfg.LogBudget, Gate: cfg.Gate,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("ap: open group %s: %w", cfg.Group, err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
@@ -48,6 +49,8 @@ type Config struct {
 	// CompactActors is optional. It reports whether all members run a release with cluster version 5, and always will.
 	// Then counters merge the sums of closed actors, and vectors stay short while a member is away.
 	CompactActors func() bool
+	// Gate returns which writes the replica accepts now. It must not wait. If it is nil, the gate is open.
+	Gate func() logpb.Gate
 	// Engine holds the state, in a space for this group. The caller owns it, and closes it after
 	// Run has returned.
 	Engine *engine.Engine

@@ -62,6 +62,7 @@ func (j *janitor) chores(ctx context.Context) {
 			}
 			continue
 		case <-next.C:
+		case <-j.machine.GateChanged():
 		case <-j.machine.Expiry().Earlier():
 		case <-ctx.Done():
 			return
@@ -102,7 +103,7 @@ func (j *janitor) expire(ctx context.Context, list []kvstate.Deadline, epoch uin
 func succeeds(ctx context.Context, done <-chan outcome) bool {
 	select {
 	case out := <-done:
-		return out.err == nil
+		return out.err == nil && out.answer.GetCode() == ""
 	case <-ctx.Done():
 		return false
 	}

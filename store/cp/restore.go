@@ -95,7 +95,10 @@ func (s *staging) propose(ctx context.Context, piece *logpb.Restore) error {
 	}
 	answer, err := s.proposer.submit(ctx, &logpb.Command{Op: logpb.Command_OP_RESTORE, Restore: piece})
 	if err == nil && answer.Code != "" {
-		err = &store.Error{Code: store.Code(answer.Code), Msg: answer.Msg, Try: "the restore once more, when no other is under way"}
+		err = &store.Error{
+			Code: store.Code(answer.Code), Reason: store.Reason(answer.Reason), Msg: answer.Msg,
+			Try: "the restore again, when the keyspace accepts writes and no other restore is running",
+		}
 	}
 	if e := store.AsError(err); e != nil && e.MaybeApplied() && piece.State == nil {
 		return &store.Error{Code: store.Unavailable, Msg: "the restore came to a halt", Cause: err}

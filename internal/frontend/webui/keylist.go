@@ -38,7 +38,7 @@ func (p *Page) listKeyspaces(r *http.Request, _ struct{}) (any, error) {
 	}
 	list := []listedKeyspace{}
 	for _, k := range t.Keyspaces {
-		if k.ID != store.CatalogKeyspace && len(rightsOf(r).Readable(k.ID)) > 0 {
+		if k.ID != store.CatalogKeyspace && len(rightsOf(r).Readable(k.Origin())) > 0 {
 			list = append(list, listedKeyspace{k.Name, k.Mode.String(), policyOf(k)})
 		}
 	}
@@ -76,7 +76,7 @@ func (p *Page) listKeys(r *http.Request, in listRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if granted := grantedBelow(rightsOf(r).Readable(k.ID), in.Prefix); len(granted) > 0 {
+	if granted := grantedBelow(rightsOf(r).Readable(k.Origin()), in.Prefix); len(granted) > 0 {
 		return listing{Entries: granted, Granted: true}, nil
 	}
 	c, err := p.clients.at(ctx, "")

@@ -31,7 +31,7 @@ func memory(t *testing.T, nodes int) *localcluster.Memory {
 func memoryOf(t *testing.T, cfg localcluster.MemoryConfig) *localcluster.Memory {
 	t.Helper()
 	began := time.Now()
-	cfg.Seed, cfg.Latency, cfg.Jitter = 1, 500*time.Microsecond, 200*time.Microsecond
+	cfg.Seed, cfg.Latency, cfg.Jitter = 1, max(cfg.Latency, 500*time.Microsecond), 200*time.Microsecond
 	c, err := localcluster.NewMemory(within(t, 20*time.Second), cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -338,6 +338,64 @@ func (Condition_Kind) EnumDescriptor() ([]byte, []int) {
 	return file_kv_v1_kv_proto_rawDescGZIP(), []int{14, 0}
 }
 
+type MigrateResponse_Phase int32
+
+const (
+	MigrateResponse_PHASE_UNSPECIFIED MigrateResponse_Phase = 0
+	MigrateResponse_PHASE_PLAN        MigrateResponse_Phase = 1 // the first response
+	MigrateResponse_PHASE_COPY        MigrateResponse_Phase = 2
+	MigrateResponse_PHASE_VERIFY      MigrateResponse_Phase = 3
+	MigrateResponse_PHASE_PAUSE       MigrateResponse_Phase = 4 // a failed pause is tried again, so it may be followed by PHASE_VERIFY
+	MigrateResponse_PHASE_DONE        MigrateResponse_Phase = 5 // the last response, and the only one if the keyspace has the layout already
+)
+
+// Enum value maps for MigrateResponse_Phase.
+var (
+	MigrateResponse_Phase_name = map[int32]string{
+		0: "PHASE_UNSPECIFIED",
+		1: "PHASE_PLAN",
+		2: "PHASE_COPY",
+		3: "PHASE_VERIFY",
+		4: "PHASE_PAUSE",
+		5: "PHASE_DONE",
+	}
+	MigrateResponse_Phase_value = map[string]int32{
+		"PHASE_UNSPECIFIED": 0,
+		"PHASE_PLAN":        1,
+		"PHASE_COPY":        2,
+		"PHASE_VERIFY":      3,
+		"PHASE_PAUSE":       4,
+		"PHASE_DONE":        5,
+	}
+)
+
+func (x MigrateResponse_Phase) Enum() *MigrateResponse_Phase {
+	p := new(MigrateResponse_Phase)
+	*p = x
+	return p
+}
+
+func (x MigrateResponse_Phase) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (MigrateResponse_Phase) Descriptor() protoreflect.EnumDescriptor {
+	return file_kv_v1_kv_proto_enumTypes[5].Descriptor()
+}
+
+func (MigrateResponse_Phase) Type() protoreflect.EnumType {
+	return &file_kv_v1_kv_proto_enumTypes[5]
+}
+
+func (x MigrateResponse_Phase) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use MigrateResponse_Phase.Descriptor instead.
+func (MigrateResponse_Phase) EnumDescriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{59, 0}
+}
+
 type ReadRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keyspace      string                 `protobuf:"bytes,1,opt,name=keyspace,proto3" json:"keyspace,omitempty"`                        // its name
@@ -4201,6 +4259,8 @@ type Keyspace struct {
 	Placement     []*Group               `protobuf:"bytes,8,rep,name=placement,proto3" json:"placement,omitempty"`
 	LeaderZone    string                 `protobuf:"bytes,9,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`   // cp: the zone that its leaders prefer, if any
 	QuotaBytes    uint64                 `protobuf:"varint,10,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // 0: none
+	ReadOnly      bool                   `protobuf:"varint,11,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	OriginId      uint64                 `protobuf:"varint,12,opt,name=origin_id,json=originId,proto3" json:"origin_id,omitempty"` // its ID before the first migration, or 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4301,6 +4361,20 @@ func (x *Keyspace) GetLeaderZone() string {
 func (x *Keyspace) GetQuotaBytes() uint64 {
 	if x != nil {
 		return x.QuotaBytes
+	}
+	return 0
+}
+
+func (x *Keyspace) GetReadOnly() bool {
+	if x != nil {
+		return x.ReadOnly
+	}
+	return false
+}
+
+func (x *Keyspace) GetOriginId() uint64 {
+	if x != nil {
+		return x.OriginId
 	}
 	return 0
 }
@@ -5808,8 +5882,12 @@ type AlterKeyspaceRequest struct {
 	Replicas uint32                 `protobuf:"varint,2,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	// Empty: no preference. If it is present, replicas may be 0, which keeps their number.
 	// It needs cluster version 5, and releases up to 90affe61 ignore it.
-	LeaderZone    *string `protobuf:"bytes,3,opt,name=leader_zone,json=leaderZone,proto3,oneof" json:"leader_zone,omitempty"`
-	QuotaBytes    *uint64 `protobuf:"varint,4,opt,name=quota_bytes,json=quotaBytes,proto3,oneof" json:"quota_bytes,omitempty"` // 0: none; otherwise like leader_zone
+	LeaderZone *string `protobuf:"bytes,3,opt,name=leader_zone,json=leaderZone,proto3,oneof" json:"leader_zone,omitempty"`
+	QuotaBytes *uint64 `protobuf:"varint,4,opt,name=quota_bytes,json=quotaBytes,proto3,oneof" json:"quota_bytes,omitempty"` // 0: none; otherwise like leader_zone
+	// Like leader_zone, but the call waits until the replicas follow them. It fails with NotReplicated if the setting is
+	// recorded, and an ap member or the majority of a cp group has not confirmed it. It may be repeated.
+	W             *string `protobuf:"bytes,5,opt,name=w,proto3,oneof" json:"w,omitempty"`
+	ReadOnly      *bool   `protobuf:"varint,6,opt,name=read_only,json=readOnly,proto3,oneof" json:"read_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5872,9 +5950,24 @@ func (x *AlterKeyspaceRequest) GetQuotaBytes() uint64 {
 	return 0
 }
 
+func (x *AlterKeyspaceRequest) GetW() string {
+	if x != nil && x.W != nil {
+		return *x.W
+	}
+	return ""
+}
+
+func (x *AlterKeyspaceRequest) GetReadOnly() bool {
+	if x != nil && x.ReadOnly != nil {
+		return *x.ReadOnly
+	}
+	return false
+}
+
 type AlterKeyspaceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keyspace      *Keyspace              `protobuf:"bytes,1,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
+	Lagging       []string               `protobuf:"bytes,2,rep,name=lagging,proto3" json:"lagging,omitempty"` // cp members that have not confirmed read_only; they cannot accept writes either
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5916,6 +6009,309 @@ func (x *AlterKeyspaceResponse) GetKeyspace() *Keyspace {
 	return nil
 }
 
+func (x *AlterKeyspaceResponse) GetLagging() []string {
+	if x != nil {
+		return x.Lagging
+	}
+	return nil
+}
+
+type MigrateRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Groups        uint32                 `protobuf:"varint,2,opt,name=groups,proto3" json:"groups,omitempty"`               // 0: unchanged
+	Mode          string                 `protobuf:"bytes,3,opt,name=mode,proto3" json:"mode,omitempty"`                    // empty: unchanged
+	W             string                 `protobuf:"bytes,4,opt,name=w,proto3" json:"w,omitempty"`                          // only for a conversion to ap; empty: local
+	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // make all checks, and stop after the plan
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MigrateRequest) Reset() {
+	*x = MigrateRequest{}
+	mi := &file_kv_v1_kv_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MigrateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MigrateRequest) ProtoMessage() {}
+
+func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MigrateRequest.ProtoReflect.Descriptor instead.
+func (*MigrateRequest) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *MigrateRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MigrateRequest) GetGroups() uint32 {
+	if x != nil {
+		return x.Groups
+	}
+	return 0
+}
+
+func (x *MigrateRequest) GetMode() string {
+	if x != nil {
+		return x.Mode
+	}
+	return ""
+}
+
+func (x *MigrateRequest) GetW() string {
+	if x != nil {
+		return x.W
+	}
+	return ""
+}
+
+func (x *MigrateRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type MigrateResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Phase         MigrateResponse_Phase  `protobuf:"varint,1,opt,name=phase,proto3,enum=dialkv.kv.v1.MigrateResponse_Phase" json:"phase,omitempty"`
+	Plan          *MigrationPlan         `protobuf:"bytes,2,opt,name=plan,proto3" json:"plan,omitempty"`                                   // with PHASE_PLAN
+	Keyspace      *Keyspace              `protobuf:"bytes,3,opt,name=keyspace,proto3" json:"keyspace,omitempty"`                           // with PHASE_DONE
+	CopiedKeys    uint64                 `protobuf:"varint,4,opt,name=copied_keys,json=copiedKeys,proto3" json:"copied_keys,omitempty"`    // without those that were copied again after a write
+	CopiedBytes   uint64                 `protobuf:"varint,5,opt,name=copied_bytes,json=copiedBytes,proto3" json:"copied_bytes,omitempty"` // approaches about size_bytes of the plan
+	VerifiedKeys  uint64                 `protobuf:"varint,6,opt,name=verified_keys,json=verifiedKeys,proto3" json:"verified_keys,omitempty"`
+	PausedNs      int64                  `protobuf:"varint,7,opt,name=paused_ns,json=pausedNs,proto3" json:"paused_ns,omitempty"` // with PHASE_DONE
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MigrateResponse) Reset() {
+	*x = MigrateResponse{}
+	mi := &file_kv_v1_kv_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MigrateResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MigrateResponse) ProtoMessage() {}
+
+func (x *MigrateResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MigrateResponse.ProtoReflect.Descriptor instead.
+func (*MigrateResponse) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *MigrateResponse) GetPhase() MigrateResponse_Phase {
+	if x != nil {
+		return x.Phase
+	}
+	return MigrateResponse_PHASE_UNSPECIFIED
+}
+
+func (x *MigrateResponse) GetPlan() *MigrationPlan {
+	if x != nil {
+		return x.Plan
+	}
+	return nil
+}
+
+func (x *MigrateResponse) GetKeyspace() *Keyspace {
+	if x != nil {
+		return x.Keyspace
+	}
+	return nil
+}
+
+func (x *MigrateResponse) GetCopiedKeys() uint64 {
+	if x != nil {
+		return x.CopiedKeys
+	}
+	return 0
+}
+
+func (x *MigrateResponse) GetCopiedBytes() uint64 {
+	if x != nil {
+		return x.CopiedBytes
+	}
+	return 0
+}
+
+func (x *MigrateResponse) GetVerifiedKeys() uint64 {
+	if x != nil {
+		return x.VerifiedKeys
+	}
+	return 0
+}
+
+func (x *MigrateResponse) GetPausedNs() int64 {
+	if x != nil {
+		return x.PausedNs
+	}
+	return 0
+}
+
+type MigrationPlan struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          *Keyspace              `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	To            *Keyspace              `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`                                 // without an ID
+	SizeBytes     uint64                 `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"` // of the keys and values, counted once
+	Space         []*MigrationSpace      `protobuf:"bytes,4,rep,name=space,proto3" json:"space,omitempty"`                           // by node name; empty with durability memory
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MigrationPlan) Reset() {
+	*x = MigrationPlan{}
+	mi := &file_kv_v1_kv_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MigrationPlan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MigrationPlan) ProtoMessage() {}
+
+func (x *MigrationPlan) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MigrationPlan.ProtoReflect.Descriptor instead.
+func (*MigrationPlan) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *MigrationPlan) GetFrom() *Keyspace {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *MigrationPlan) GetTo() *Keyspace {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *MigrationPlan) GetSizeBytes() uint64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+func (x *MigrationPlan) GetSpace() []*MigrationSpace {
+	if x != nil {
+		return x.Space
+	}
+	return nil
+}
+
+type MigrationSpace struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Node           string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	NeededBytes    uint64                 `protobuf:"varint,2,opt,name=needed_bytes,json=neededBytes,proto3" json:"needed_bytes,omitempty"`
+	AvailableBytes *uint64                `protobuf:"varint,3,opt,name=available_bytes,json=availableBytes,proto3,oneof" json:"available_bytes,omitempty"` // absent if the node cannot tell
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *MigrationSpace) Reset() {
+	*x = MigrationSpace{}
+	mi := &file_kv_v1_kv_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MigrationSpace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MigrationSpace) ProtoMessage() {}
+
+func (x *MigrationSpace) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MigrationSpace.ProtoReflect.Descriptor instead.
+func (*MigrationSpace) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *MigrationSpace) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *MigrationSpace) GetNeededBytes() uint64 {
+	if x != nil {
+		return x.NeededBytes
+	}
+	return 0
+}
+
+func (x *MigrationSpace) GetAvailableBytes() uint64 {
+	if x != nil && x.AvailableBytes != nil {
+		return *x.AvailableBytes
+	}
+	return 0
+}
+
 type DeleteKeyspaceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -5925,7 +6321,7 @@ type DeleteKeyspaceRequest struct {
 
 func (x *DeleteKeyspaceRequest) Reset() {
 	*x = DeleteKeyspaceRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[58]
+	mi := &file_kv_v1_kv_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5937,7 +6333,7 @@ func (x *DeleteKeyspaceRequest) String() string {
 func (*DeleteKeyspaceRequest) ProtoMessage() {}
 
 func (x *DeleteKeyspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[58]
+	mi := &file_kv_v1_kv_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5950,7 +6346,7 @@ func (x *DeleteKeyspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKeyspaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteKeyspaceRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{58}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DeleteKeyspaceRequest) GetName() string {
@@ -5968,7 +6364,7 @@ type DeleteKeyspaceResponse struct {
 
 func (x *DeleteKeyspaceResponse) Reset() {
 	*x = DeleteKeyspaceResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[59]
+	mi := &file_kv_v1_kv_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5980,7 +6376,7 @@ func (x *DeleteKeyspaceResponse) String() string {
 func (*DeleteKeyspaceResponse) ProtoMessage() {}
 
 func (x *DeleteKeyspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[59]
+	mi := &file_kv_v1_kv_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5993,7 +6389,7 @@ func (x *DeleteKeyspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKeyspaceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteKeyspaceResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{59}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{63}
 }
 
 type SetFaultsRequest struct {
@@ -6005,7 +6401,7 @@ type SetFaultsRequest struct {
 
 func (x *SetFaultsRequest) Reset() {
 	*x = SetFaultsRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[60]
+	mi := &file_kv_v1_kv_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6017,7 +6413,7 @@ func (x *SetFaultsRequest) String() string {
 func (*SetFaultsRequest) ProtoMessage() {}
 
 func (x *SetFaultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[60]
+	mi := &file_kv_v1_kv_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6030,7 +6426,7 @@ func (x *SetFaultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFaultsRequest.ProtoReflect.Descriptor instead.
 func (*SetFaultsRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{60}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SetFaultsRequest) GetRules() []*LinkRule {
@@ -6048,7 +6444,7 @@ type SetFaultsResponse struct {
 
 func (x *SetFaultsResponse) Reset() {
 	*x = SetFaultsResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[61]
+	mi := &file_kv_v1_kv_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6060,7 +6456,7 @@ func (x *SetFaultsResponse) String() string {
 func (*SetFaultsResponse) ProtoMessage() {}
 
 func (x *SetFaultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[61]
+	mi := &file_kv_v1_kv_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6073,7 +6469,7 @@ func (x *SetFaultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFaultsResponse.ProtoReflect.Descriptor instead.
 func (*SetFaultsResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{61}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{65}
 }
 
 type FaultsRequest struct {
@@ -6087,7 +6483,7 @@ type FaultsRequest struct {
 
 func (x *FaultsRequest) Reset() {
 	*x = FaultsRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[62]
+	mi := &file_kv_v1_kv_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6099,7 +6495,7 @@ func (x *FaultsRequest) String() string {
 func (*FaultsRequest) ProtoMessage() {}
 
 func (x *FaultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[62]
+	mi := &file_kv_v1_kv_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6112,7 +6508,7 @@ func (x *FaultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultsRequest.ProtoReflect.Descriptor instead.
 func (*FaultsRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{62}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *FaultsRequest) GetReach() string {
@@ -6136,7 +6532,7 @@ type FaultsResponse struct {
 
 func (x *FaultsResponse) Reset() {
 	*x = FaultsResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[63]
+	mi := &file_kv_v1_kv_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6148,7 +6544,7 @@ func (x *FaultsResponse) String() string {
 func (*FaultsResponse) ProtoMessage() {}
 
 func (x *FaultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[63]
+	mi := &file_kv_v1_kv_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6161,7 +6557,7 @@ func (x *FaultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultsResponse.ProtoReflect.Descriptor instead.
 func (*FaultsResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{63}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *FaultsResponse) GetRules() []*LinkRule {
@@ -6216,7 +6612,7 @@ type SlowDiskRequest struct {
 
 func (x *SlowDiskRequest) Reset() {
 	*x = SlowDiskRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[64]
+	mi := &file_kv_v1_kv_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6228,7 +6624,7 @@ func (x *SlowDiskRequest) String() string {
 func (*SlowDiskRequest) ProtoMessage() {}
 
 func (x *SlowDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[64]
+	mi := &file_kv_v1_kv_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6241,7 +6637,7 @@ func (x *SlowDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowDiskRequest.ProtoReflect.Descriptor instead.
 func (*SlowDiskRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{64}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SlowDiskRequest) GetSyncDelayNs() int64 {
@@ -6266,7 +6662,7 @@ type SlowDiskResponse struct {
 
 func (x *SlowDiskResponse) Reset() {
 	*x = SlowDiskResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[65]
+	mi := &file_kv_v1_kv_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6278,7 +6674,7 @@ func (x *SlowDiskResponse) String() string {
 func (*SlowDiskResponse) ProtoMessage() {}
 
 func (x *SlowDiskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[65]
+	mi := &file_kv_v1_kv_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6291,7 +6687,7 @@ func (x *SlowDiskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowDiskResponse.ProtoReflect.Descriptor instead.
 func (*SlowDiskResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{65}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{69}
 }
 
 type SkewRequest struct {
@@ -6303,7 +6699,7 @@ type SkewRequest struct {
 
 func (x *SkewRequest) Reset() {
 	*x = SkewRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[66]
+	mi := &file_kv_v1_kv_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6315,7 +6711,7 @@ func (x *SkewRequest) String() string {
 func (*SkewRequest) ProtoMessage() {}
 
 func (x *SkewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[66]
+	mi := &file_kv_v1_kv_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6328,7 +6724,7 @@ func (x *SkewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkewRequest.ProtoReflect.Descriptor instead.
 func (*SkewRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{66}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SkewRequest) GetAheadNs() int64 {
@@ -6346,7 +6742,7 @@ type SkewResponse struct {
 
 func (x *SkewResponse) Reset() {
 	*x = SkewResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[67]
+	mi := &file_kv_v1_kv_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6358,7 +6754,7 @@ func (x *SkewResponse) String() string {
 func (*SkewResponse) ProtoMessage() {}
 
 func (x *SkewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[67]
+	mi := &file_kv_v1_kv_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6371,7 +6767,7 @@ func (x *SkewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkewResponse.ProtoReflect.Descriptor instead.
 func (*SkewResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{67}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{71}
 }
 
 type LinkRule struct {
@@ -6391,7 +6787,7 @@ type LinkRule struct {
 
 func (x *LinkRule) Reset() {
 	*x = LinkRule{}
-	mi := &file_kv_v1_kv_proto_msgTypes[68]
+	mi := &file_kv_v1_kv_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6403,7 +6799,7 @@ func (x *LinkRule) String() string {
 func (*LinkRule) ProtoMessage() {}
 
 func (x *LinkRule) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[68]
+	mi := &file_kv_v1_kv_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6416,7 +6812,7 @@ func (x *LinkRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRule.ProtoReflect.Descriptor instead.
 func (*LinkRule) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{68}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *LinkRule) GetFrom() string {
@@ -6494,7 +6890,7 @@ type DumpRequest struct {
 
 func (x *DumpRequest) Reset() {
 	*x = DumpRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[69]
+	mi := &file_kv_v1_kv_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6506,7 +6902,7 @@ func (x *DumpRequest) String() string {
 func (*DumpRequest) ProtoMessage() {}
 
 func (x *DumpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[69]
+	mi := &file_kv_v1_kv_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6519,7 +6915,7 @@ func (x *DumpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpRequest.ProtoReflect.Descriptor instead.
 func (*DumpRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{69}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DumpRequest) GetKeyspaceId() uint64 {
@@ -6564,7 +6960,7 @@ type DumpResponse struct {
 
 func (x *DumpResponse) Reset() {
 	*x = DumpResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[70]
+	mi := &file_kv_v1_kv_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6576,7 +6972,7 @@ func (x *DumpResponse) String() string {
 func (*DumpResponse) ProtoMessage() {}
 
 func (x *DumpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[70]
+	mi := &file_kv_v1_kv_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6589,7 +6985,7 @@ func (x *DumpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpResponse.ProtoReflect.Descriptor instead.
 func (*DumpResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{70}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *DumpResponse) GetItems() []*Item {
@@ -6644,7 +7040,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[71]
+	mi := &file_kv_v1_kv_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6656,7 +7052,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[71]
+	mi := &file_kv_v1_kv_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6669,7 +7065,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{71}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *InspectRequest) GetKeyspaceId() uint64 {
@@ -6708,7 +7104,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[72]
+	mi := &file_kv_v1_kv_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6720,7 +7116,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[72]
+	mi := &file_kv_v1_kv_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6733,7 +7129,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{72}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *InspectResponse) GetMode() string {
@@ -6827,7 +7223,7 @@ type InspectedEntry struct {
 
 func (x *InspectedEntry) Reset() {
 	*x = InspectedEntry{}
-	mi := &file_kv_v1_kv_proto_msgTypes[73]
+	mi := &file_kv_v1_kv_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6839,7 +7235,7 @@ func (x *InspectedEntry) String() string {
 func (*InspectedEntry) ProtoMessage() {}
 
 func (x *InspectedEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[73]
+	mi := &file_kv_v1_kv_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6852,7 +7248,7 @@ func (x *InspectedEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectedEntry.ProtoReflect.Descriptor instead.
 func (*InspectedEntry) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{73}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *InspectedEntry) GetIndex() uint64 {
@@ -6907,7 +7303,7 @@ type InspectedSibling struct {
 
 func (x *InspectedSibling) Reset() {
 	*x = InspectedSibling{}
-	mi := &file_kv_v1_kv_proto_msgTypes[74]
+	mi := &file_kv_v1_kv_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6919,7 +7315,7 @@ func (x *InspectedSibling) String() string {
 func (*InspectedSibling) ProtoMessage() {}
 
 func (x *InspectedSibling) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[74]
+	mi := &file_kv_v1_kv_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6932,7 +7328,7 @@ func (x *InspectedSibling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectedSibling.ProtoReflect.Descriptor instead.
 func (*InspectedSibling) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{74}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *InspectedSibling) GetDot() string {
@@ -6962,7 +7358,7 @@ type DigestRequest struct {
 
 func (x *DigestRequest) Reset() {
 	*x = DigestRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[75]
+	mi := &file_kv_v1_kv_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6974,7 +7370,7 @@ func (x *DigestRequest) String() string {
 func (*DigestRequest) ProtoMessage() {}
 
 func (x *DigestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[75]
+	mi := &file_kv_v1_kv_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6987,7 +7383,7 @@ func (x *DigestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DigestRequest.ProtoReflect.Descriptor instead.
 func (*DigestRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{75}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DigestRequest) GetKeyspaceId() uint64 {
@@ -7038,7 +7434,7 @@ type DigestResponse struct {
 
 func (x *DigestResponse) Reset() {
 	*x = DigestResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[76]
+	mi := &file_kv_v1_kv_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7050,7 +7446,7 @@ func (x *DigestResponse) String() string {
 func (*DigestResponse) ProtoMessage() {}
 
 func (x *DigestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[76]
+	mi := &file_kv_v1_kv_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7063,7 +7459,7 @@ func (x *DigestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DigestResponse.ProtoReflect.Descriptor instead.
 func (*DigestResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{76}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DigestResponse) GetEntry() []byte {
@@ -7112,7 +7508,7 @@ type KeyDigest struct {
 
 func (x *KeyDigest) Reset() {
 	*x = KeyDigest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[77]
+	mi := &file_kv_v1_kv_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7124,7 +7520,7 @@ func (x *KeyDigest) String() string {
 func (*KeyDigest) ProtoMessage() {}
 
 func (x *KeyDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[77]
+	mi := &file_kv_v1_kv_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7137,7 +7533,7 @@ func (x *KeyDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyDigest.ProtoReflect.Descriptor instead.
 func (*KeyDigest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{77}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *KeyDigest) GetKey() []byte {
@@ -7172,7 +7568,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[78]
+	mi := &file_kv_v1_kv_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7184,7 +7580,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[78]
+	mi := &file_kv_v1_kv_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7197,7 +7593,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{78}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -7223,7 +7619,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[79]
+	mi := &file_kv_v1_kv_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7235,7 +7631,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[79]
+	mi := &file_kv_v1_kv_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7248,7 +7644,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{79}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RemoveNodeResponse) GetMoved() []string {
@@ -7270,7 +7666,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[80]
+	mi := &file_kv_v1_kv_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7282,7 +7678,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[80]
+	mi := &file_kv_v1_kv_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7295,7 +7691,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{80}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *TransferLeaderRequest) GetKeyspaceId() uint64 {
@@ -7335,7 +7731,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[81]
+	mi := &file_kv_v1_kv_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7347,7 +7743,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[81]
+	mi := &file_kv_v1_kv_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7360,7 +7756,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{81}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *TransferLeaderResponse) GetLeader() string {
@@ -7378,7 +7774,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[82]
+	mi := &file_kv_v1_kv_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7390,7 +7786,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[82]
+	mi := &file_kv_v1_kv_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7403,7 +7799,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{82}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{86}
 }
 
 type DrainResponse struct {
@@ -7415,7 +7811,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[83]
+	mi := &file_kv_v1_kv_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7427,7 +7823,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[83]
+	mi := &file_kv_v1_kv_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7440,7 +7836,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{83}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *DrainResponse) GetMoved() uint32 {
@@ -7464,7 +7860,7 @@ type Balancing struct {
 
 func (x *Balancing) Reset() {
 	*x = Balancing{}
-	mi := &file_kv_v1_kv_proto_msgTypes[84]
+	mi := &file_kv_v1_kv_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7476,7 +7872,7 @@ func (x *Balancing) String() string {
 func (*Balancing) ProtoMessage() {}
 
 func (x *Balancing) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[84]
+	mi := &file_kv_v1_kv_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7489,7 +7885,7 @@ func (x *Balancing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Balancing.ProtoReflect.Descriptor instead.
 func (*Balancing) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{84}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Balancing) GetPaused() bool {
@@ -7542,7 +7938,7 @@ type SpaceShortage struct {
 
 func (x *SpaceShortage) Reset() {
 	*x = SpaceShortage{}
-	mi := &file_kv_v1_kv_proto_msgTypes[85]
+	mi := &file_kv_v1_kv_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7554,7 +7950,7 @@ func (x *SpaceShortage) String() string {
 func (*SpaceShortage) ProtoMessage() {}
 
 func (x *SpaceShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[85]
+	mi := &file_kv_v1_kv_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7567,7 +7963,7 @@ func (x *SpaceShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceShortage.ProtoReflect.Descriptor instead.
 func (*SpaceShortage) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{85}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *SpaceShortage) GetNode() string {
@@ -7613,7 +8009,7 @@ type BalancePlanRequest struct {
 
 func (x *BalancePlanRequest) Reset() {
 	*x = BalancePlanRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[86]
+	mi := &file_kv_v1_kv_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7625,7 +8021,7 @@ func (x *BalancePlanRequest) String() string {
 func (*BalancePlanRequest) ProtoMessage() {}
 
 func (x *BalancePlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[86]
+	mi := &file_kv_v1_kv_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7638,7 +8034,7 @@ func (x *BalancePlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BalancePlanRequest.ProtoReflect.Descriptor instead.
 func (*BalancePlanRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{86}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{90}
 }
 
 type BalancePlanResponse struct {
@@ -7652,7 +8048,7 @@ type BalancePlanResponse struct {
 
 func (x *BalancePlanResponse) Reset() {
 	*x = BalancePlanResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[87]
+	mi := &file_kv_v1_kv_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7664,7 +8060,7 @@ func (x *BalancePlanResponse) String() string {
 func (*BalancePlanResponse) ProtoMessage() {}
 
 func (x *BalancePlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[87]
+	mi := &file_kv_v1_kv_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7677,7 +8073,7 @@ func (x *BalancePlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BalancePlanResponse.ProtoReflect.Descriptor instead.
 func (*BalancePlanResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{87}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *BalancePlanResponse) GetPaused() bool {
@@ -7713,7 +8109,7 @@ type ReplicaMove struct {
 
 func (x *ReplicaMove) Reset() {
 	*x = ReplicaMove{}
-	mi := &file_kv_v1_kv_proto_msgTypes[88]
+	mi := &file_kv_v1_kv_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7725,7 +8121,7 @@ func (x *ReplicaMove) String() string {
 func (*ReplicaMove) ProtoMessage() {}
 
 func (x *ReplicaMove) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[88]
+	mi := &file_kv_v1_kv_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7738,7 +8134,7 @@ func (x *ReplicaMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaMove.ProtoReflect.Descriptor instead.
 func (*ReplicaMove) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{88}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ReplicaMove) GetKeyspace() string {
@@ -7778,7 +8174,7 @@ type CancelRemovalRequest struct {
 
 func (x *CancelRemovalRequest) Reset() {
 	*x = CancelRemovalRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[89]
+	mi := &file_kv_v1_kv_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7790,7 +8186,7 @@ func (x *CancelRemovalRequest) String() string {
 func (*CancelRemovalRequest) ProtoMessage() {}
 
 func (x *CancelRemovalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[89]
+	mi := &file_kv_v1_kv_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7803,7 +8199,7 @@ func (x *CancelRemovalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRemovalRequest.ProtoReflect.Descriptor instead.
 func (*CancelRemovalRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{89}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *CancelRemovalRequest) GetNode() string {
@@ -7821,7 +8217,7 @@ type CancelRemovalResponse struct {
 
 func (x *CancelRemovalResponse) Reset() {
 	*x = CancelRemovalResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[90]
+	mi := &file_kv_v1_kv_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7833,7 +8229,7 @@ func (x *CancelRemovalResponse) String() string {
 func (*CancelRemovalResponse) ProtoMessage() {}
 
 func (x *CancelRemovalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[90]
+	mi := &file_kv_v1_kv_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7846,7 +8242,7 @@ func (x *CancelRemovalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRemovalResponse.ProtoReflect.Descriptor instead.
 func (*CancelRemovalResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{90}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{94}
 }
 
 type PlacementRequest struct {
@@ -7857,7 +8253,7 @@ type PlacementRequest struct {
 
 func (x *PlacementRequest) Reset() {
 	*x = PlacementRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[91]
+	mi := &file_kv_v1_kv_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7869,7 +8265,7 @@ func (x *PlacementRequest) String() string {
 func (*PlacementRequest) ProtoMessage() {}
 
 func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[91]
+	mi := &file_kv_v1_kv_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7882,7 +8278,7 @@ func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementRequest.ProtoReflect.Descriptor instead.
 func (*PlacementRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{91}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{95}
 }
 
 type PlacementResponse struct {
@@ -7895,7 +8291,7 @@ type PlacementResponse struct {
 
 func (x *PlacementResponse) Reset() {
 	*x = PlacementResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[92]
+	mi := &file_kv_v1_kv_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7907,7 +8303,7 @@ func (x *PlacementResponse) String() string {
 func (*PlacementResponse) ProtoMessage() {}
 
 func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[92]
+	mi := &file_kv_v1_kv_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7920,7 +8316,7 @@ func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResponse.ProtoReflect.Descriptor instead.
 func (*PlacementResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{92}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *PlacementResponse) GetNodes() []*PlacedNode {
@@ -7947,7 +8343,7 @@ type PlacedNode struct {
 
 func (x *PlacedNode) Reset() {
 	*x = PlacedNode{}
-	mi := &file_kv_v1_kv_proto_msgTypes[93]
+	mi := &file_kv_v1_kv_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7959,7 +8355,7 @@ func (x *PlacedNode) String() string {
 func (*PlacedNode) ProtoMessage() {}
 
 func (x *PlacedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[93]
+	mi := &file_kv_v1_kv_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7972,7 +8368,7 @@ func (x *PlacedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacedNode.ProtoReflect.Descriptor instead.
 func (*PlacedNode) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{93}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *PlacedNode) GetName() string {
@@ -8002,7 +8398,7 @@ type PlacedKeyspace struct {
 
 func (x *PlacedKeyspace) Reset() {
 	*x = PlacedKeyspace{}
-	mi := &file_kv_v1_kv_proto_msgTypes[94]
+	mi := &file_kv_v1_kv_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8014,7 +8410,7 @@ func (x *PlacedKeyspace) String() string {
 func (*PlacedKeyspace) ProtoMessage() {}
 
 func (x *PlacedKeyspace) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[94]
+	mi := &file_kv_v1_kv_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8027,7 +8423,7 @@ func (x *PlacedKeyspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacedKeyspace.ProtoReflect.Descriptor instead.
 func (*PlacedKeyspace) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{94}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PlacedKeyspace) GetId() uint64 {
@@ -8077,7 +8473,7 @@ type PlacedGroup struct {
 
 func (x *PlacedGroup) Reset() {
 	*x = PlacedGroup{}
-	mi := &file_kv_v1_kv_proto_msgTypes[95]
+	mi := &file_kv_v1_kv_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8089,7 +8485,7 @@ func (x *PlacedGroup) String() string {
 func (*PlacedGroup) ProtoMessage() {}
 
 func (x *PlacedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[95]
+	mi := &file_kv_v1_kv_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8102,7 +8498,7 @@ func (x *PlacedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacedGroup.ProtoReflect.Descriptor instead.
 func (*PlacedGroup) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{95}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *PlacedGroup) GetMembers() []string {
@@ -8142,7 +8538,7 @@ type PauseBalancingRequest struct {
 
 func (x *PauseBalancingRequest) Reset() {
 	*x = PauseBalancingRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[96]
+	mi := &file_kv_v1_kv_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8154,7 +8550,7 @@ func (x *PauseBalancingRequest) String() string {
 func (*PauseBalancingRequest) ProtoMessage() {}
 
 func (x *PauseBalancingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[96]
+	mi := &file_kv_v1_kv_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8167,7 +8563,7 @@ func (x *PauseBalancingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseBalancingRequest.ProtoReflect.Descriptor instead.
 func (*PauseBalancingRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{96}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PauseBalancingRequest) GetPaused() bool {
@@ -8185,7 +8581,7 @@ type PauseBalancingResponse struct {
 
 func (x *PauseBalancingResponse) Reset() {
 	*x = PauseBalancingResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[97]
+	mi := &file_kv_v1_kv_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8197,7 +8593,7 @@ func (x *PauseBalancingResponse) String() string {
 func (*PauseBalancingResponse) ProtoMessage() {}
 
 func (x *PauseBalancingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[97]
+	mi := &file_kv_v1_kv_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8210,7 +8606,7 @@ func (x *PauseBalancingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseBalancingResponse.ProtoReflect.Descriptor instead.
 func (*PauseBalancingResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{97}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{101}
 }
 
 type SaveSnapshotRequest struct {
@@ -8223,7 +8619,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[98]
+	mi := &file_kv_v1_kv_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8235,7 +8631,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[98]
+	mi := &file_kv_v1_kv_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8248,7 +8644,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{98}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *SaveSnapshotRequest) GetKeyspaceId() uint64 {
@@ -8278,7 +8674,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_kv_v1_kv_proto_msgTypes[99]
+	mi := &file_kv_v1_kv_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8290,7 +8686,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[99]
+	mi := &file_kv_v1_kv_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8303,7 +8699,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{99}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *SnapshotChunk) GetData() []byte {
@@ -8345,7 +8741,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[100]
+	mi := &file_kv_v1_kv_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8357,7 +8753,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[100]
+	mi := &file_kv_v1_kv_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8370,7 +8766,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{100}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *RestoreSnapshotResponse) GetEpoch() uint64 {
@@ -8402,7 +8798,7 @@ type AccessRequest struct {
 
 func (x *AccessRequest) Reset() {
 	*x = AccessRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[101]
+	mi := &file_kv_v1_kv_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8414,7 +8810,7 @@ func (x *AccessRequest) String() string {
 func (*AccessRequest) ProtoMessage() {}
 
 func (x *AccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[101]
+	mi := &file_kv_v1_kv_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8427,7 +8823,7 @@ func (x *AccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRequest.ProtoReflect.Descriptor instead.
 func (*AccessRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{101}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{105}
 }
 
 type AccessResponse struct {
@@ -8441,7 +8837,7 @@ type AccessResponse struct {
 
 func (x *AccessResponse) Reset() {
 	*x = AccessResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[102]
+	mi := &file_kv_v1_kv_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8453,7 +8849,7 @@ func (x *AccessResponse) String() string {
 func (*AccessResponse) ProtoMessage() {}
 
 func (x *AccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[102]
+	mi := &file_kv_v1_kv_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8466,7 +8862,7 @@ func (x *AccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessResponse.ProtoReflect.Descriptor instead.
 func (*AccessResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{102}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *AccessResponse) GetUsers() []*User {
@@ -8501,7 +8897,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_kv_v1_kv_proto_msgTypes[103]
+	mi := &file_kv_v1_kv_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8513,7 +8909,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[103]
+	mi := &file_kv_v1_kv_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8526,7 +8922,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{103}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *User) GetName() string {
@@ -8560,7 +8956,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_kv_v1_kv_proto_msgTypes[104]
+	mi := &file_kv_v1_kv_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8572,7 +8968,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[104]
+	mi := &file_kv_v1_kv_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8585,7 +8981,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{104}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Token) GetId() string {
@@ -8612,7 +9008,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_kv_v1_kv_proto_msgTypes[105]
+	mi := &file_kv_v1_kv_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8624,7 +9020,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[105]
+	mi := &file_kv_v1_kv_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8637,7 +9033,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{105}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Role) GetName() string {
@@ -8666,7 +9062,7 @@ type KeyRange struct {
 
 func (x *KeyRange) Reset() {
 	*x = KeyRange{}
-	mi := &file_kv_v1_kv_proto_msgTypes[106]
+	mi := &file_kv_v1_kv_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8678,7 +9074,7 @@ func (x *KeyRange) String() string {
 func (*KeyRange) ProtoMessage() {}
 
 func (x *KeyRange) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[106]
+	mi := &file_kv_v1_kv_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8691,7 +9087,7 @@ func (x *KeyRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyRange.ProtoReflect.Descriptor instead.
 func (*KeyRange) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{106}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *KeyRange) GetKeyspace() string {
@@ -8725,7 +9121,7 @@ type SetUserRequest struct {
 
 func (x *SetUserRequest) Reset() {
 	*x = SetUserRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[107]
+	mi := &file_kv_v1_kv_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8737,7 +9133,7 @@ func (x *SetUserRequest) String() string {
 func (*SetUserRequest) ProtoMessage() {}
 
 func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[107]
+	mi := &file_kv_v1_kv_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8750,7 +9146,7 @@ func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserRequest.ProtoReflect.Descriptor instead.
 func (*SetUserRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{107}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *SetUserRequest) GetName() string {
@@ -8777,7 +9173,7 @@ type SetUserResponse struct {
 
 func (x *SetUserResponse) Reset() {
 	*x = SetUserResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[108]
+	mi := &file_kv_v1_kv_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8789,7 +9185,7 @@ func (x *SetUserResponse) String() string {
 func (*SetUserResponse) ProtoMessage() {}
 
 func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[108]
+	mi := &file_kv_v1_kv_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8802,7 +9198,7 @@ func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserResponse.ProtoReflect.Descriptor instead.
 func (*SetUserResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{108}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SetUserResponse) GetYou() string {
@@ -8821,7 +9217,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[109]
+	mi := &file_kv_v1_kv_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8833,7 +9229,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[109]
+	mi := &file_kv_v1_kv_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8846,7 +9242,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{109}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -8864,7 +9260,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[110]
+	mi := &file_kv_v1_kv_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8876,7 +9272,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[110]
+	mi := &file_kv_v1_kv_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8889,7 +9285,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{110}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{114}
 }
 
 type AddTokenRequest struct {
@@ -8901,7 +9297,7 @@ type AddTokenRequest struct {
 
 func (x *AddTokenRequest) Reset() {
 	*x = AddTokenRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[111]
+	mi := &file_kv_v1_kv_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8913,7 +9309,7 @@ func (x *AddTokenRequest) String() string {
 func (*AddTokenRequest) ProtoMessage() {}
 
 func (x *AddTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[111]
+	mi := &file_kv_v1_kv_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8926,7 +9322,7 @@ func (x *AddTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTokenRequest.ProtoReflect.Descriptor instead.
 func (*AddTokenRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{111}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *AddTokenRequest) GetUser() string {
@@ -8946,7 +9342,7 @@ type AddTokenResponse struct {
 
 func (x *AddTokenResponse) Reset() {
 	*x = AddTokenResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[112]
+	mi := &file_kv_v1_kv_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8958,7 +9354,7 @@ func (x *AddTokenResponse) String() string {
 func (*AddTokenResponse) ProtoMessage() {}
 
 func (x *AddTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[112]
+	mi := &file_kv_v1_kv_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8971,7 +9367,7 @@ func (x *AddTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTokenResponse.ProtoReflect.Descriptor instead.
 func (*AddTokenResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{112}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *AddTokenResponse) GetId() string {
@@ -8998,7 +9394,7 @@ type RevokeTokenRequest struct {
 
 func (x *RevokeTokenRequest) Reset() {
 	*x = RevokeTokenRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[113]
+	mi := &file_kv_v1_kv_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9010,7 +9406,7 @@ func (x *RevokeTokenRequest) String() string {
 func (*RevokeTokenRequest) ProtoMessage() {}
 
 func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[113]
+	mi := &file_kv_v1_kv_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9023,7 +9419,7 @@ func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokenRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{113}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *RevokeTokenRequest) GetUser() string {
@@ -9048,7 +9444,7 @@ type RevokeTokenResponse struct {
 
 func (x *RevokeTokenResponse) Reset() {
 	*x = RevokeTokenResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[114]
+	mi := &file_kv_v1_kv_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9060,7 +9456,7 @@ func (x *RevokeTokenResponse) String() string {
 func (*RevokeTokenResponse) ProtoMessage() {}
 
 func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[114]
+	mi := &file_kv_v1_kv_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9073,7 +9469,7 @@ func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeTokenResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{114}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{118}
 }
 
 type GrantRequest struct {
@@ -9086,7 +9482,7 @@ type GrantRequest struct {
 
 func (x *GrantRequest) Reset() {
 	*x = GrantRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[115]
+	mi := &file_kv_v1_kv_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9098,7 +9494,7 @@ func (x *GrantRequest) String() string {
 func (*GrantRequest) ProtoMessage() {}
 
 func (x *GrantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[115]
+	mi := &file_kv_v1_kv_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9111,7 +9507,7 @@ func (x *GrantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantRequest.ProtoReflect.Descriptor instead.
 func (*GrantRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{115}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *GrantRequest) GetRole() string {
@@ -9136,7 +9532,7 @@ type GrantResponse struct {
 
 func (x *GrantResponse) Reset() {
 	*x = GrantResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[116]
+	mi := &file_kv_v1_kv_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9148,7 +9544,7 @@ func (x *GrantResponse) String() string {
 func (*GrantResponse) ProtoMessage() {}
 
 func (x *GrantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[116]
+	mi := &file_kv_v1_kv_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9161,7 +9557,7 @@ func (x *GrantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantResponse.ProtoReflect.Descriptor instead.
 func (*GrantResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{116}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{120}
 }
 
 type GossipKeys struct {
@@ -9174,7 +9570,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_kv_v1_kv_proto_msgTypes[117]
+	mi := &file_kv_v1_kv_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9186,7 +9582,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[117]
+	mi := &file_kv_v1_kv_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9199,7 +9595,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{117}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *GossipKeys) GetNumber() uint64 {
@@ -9224,7 +9620,7 @@ type GossipKeysRequest struct {
 
 func (x *GossipKeysRequest) Reset() {
 	*x = GossipKeysRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[118]
+	mi := &file_kv_v1_kv_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9236,7 +9632,7 @@ func (x *GossipKeysRequest) String() string {
 func (*GossipKeysRequest) ProtoMessage() {}
 
 func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[118]
+	mi := &file_kv_v1_kv_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9249,7 +9645,7 @@ func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*GossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{118}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{122}
 }
 
 type GossipKeysResponse struct {
@@ -9261,7 +9657,7 @@ type GossipKeysResponse struct {
 
 func (x *GossipKeysResponse) Reset() {
 	*x = GossipKeysResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[119]
+	mi := &file_kv_v1_kv_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9273,7 +9669,7 @@ func (x *GossipKeysResponse) String() string {
 func (*GossipKeysResponse) ProtoMessage() {}
 
 func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[119]
+	mi := &file_kv_v1_kv_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9286,7 +9682,7 @@ func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysResponse.ProtoReflect.Descriptor instead.
 func (*GossipKeysResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{119}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *GossipKeysResponse) GetGossip() *GossipKeys {
@@ -9305,7 +9701,7 @@ type RotateGossipKeyRequest struct {
 
 func (x *RotateGossipKeyRequest) Reset() {
 	*x = RotateGossipKeyRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[120]
+	mi := &file_kv_v1_kv_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9317,7 +9713,7 @@ func (x *RotateGossipKeyRequest) String() string {
 func (*RotateGossipKeyRequest) ProtoMessage() {}
 
 func (x *RotateGossipKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[120]
+	mi := &file_kv_v1_kv_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9330,7 +9726,7 @@ func (x *RotateGossipKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateGossipKeyRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{120}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *RotateGossipKeyRequest) GetResume() bool {
@@ -9351,7 +9747,7 @@ type RotateGossipKeyResponse struct {
 
 func (x *RotateGossipKeyResponse) Reset() {
 	*x = RotateGossipKeyResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[121]
+	mi := &file_kv_v1_kv_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9363,7 +9759,7 @@ func (x *RotateGossipKeyResponse) String() string {
 func (*RotateGossipKeyResponse) ProtoMessage() {}
 
 func (x *RotateGossipKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[121]
+	mi := &file_kv_v1_kv_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9376,7 +9772,7 @@ func (x *RotateGossipKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateGossipKeyResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{121}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *RotateGossipKeyResponse) GetNumber() uint64 {
@@ -9408,7 +9804,7 @@ type OpenPageRequest struct {
 
 func (x *OpenPageRequest) Reset() {
 	*x = OpenPageRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[122]
+	mi := &file_kv_v1_kv_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9420,7 +9816,7 @@ func (x *OpenPageRequest) String() string {
 func (*OpenPageRequest) ProtoMessage() {}
 
 func (x *OpenPageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[122]
+	mi := &file_kv_v1_kv_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9433,7 +9829,7 @@ func (x *OpenPageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenPageRequest.ProtoReflect.Descriptor instead.
 func (*OpenPageRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{122}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{126}
 }
 
 type OpenPageResponse struct {
@@ -9446,7 +9842,7 @@ type OpenPageResponse struct {
 
 func (x *OpenPageResponse) Reset() {
 	*x = OpenPageResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[123]
+	mi := &file_kv_v1_kv_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9458,7 +9854,7 @@ func (x *OpenPageResponse) String() string {
 func (*OpenPageResponse) ProtoMessage() {}
 
 func (x *OpenPageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[123]
+	mi := &file_kv_v1_kv_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9471,7 +9867,7 @@ func (x *OpenPageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenPageResponse.ProtoReflect.Descriptor instead.
 func (*OpenPageResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{123}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *OpenPageResponse) GetUrl() string {
@@ -9497,7 +9893,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[124]
+	mi := &file_kv_v1_kv_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9509,7 +9905,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[124]
+	mi := &file_kv_v1_kv_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9522,7 +9918,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{124}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *FinishUpgradeRequest) GetDryRun() bool {
@@ -9545,7 +9941,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[125]
+	mi := &file_kv_v1_kv_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9557,7 +9953,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[125]
+	mi := &file_kv_v1_kv_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9570,7 +9966,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{125}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *FinishUpgradeResponse) GetFormat() Format {
@@ -9621,7 +10017,7 @@ type NodeFormat struct {
 
 func (x *NodeFormat) Reset() {
 	*x = NodeFormat{}
-	mi := &file_kv_v1_kv_proto_msgTypes[126]
+	mi := &file_kv_v1_kv_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9633,7 +10029,7 @@ func (x *NodeFormat) String() string {
 func (*NodeFormat) ProtoMessage() {}
 
 func (x *NodeFormat) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[126]
+	mi := &file_kv_v1_kv_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9646,7 +10042,7 @@ func (x *NodeFormat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeFormat.ProtoReflect.Descriptor instead.
 func (*NodeFormat) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{126}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *NodeFormat) GetNode() string {
@@ -9692,7 +10088,7 @@ type CheckLinksRequest struct {
 
 func (x *CheckLinksRequest) Reset() {
 	*x = CheckLinksRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[127]
+	mi := &file_kv_v1_kv_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9704,7 +10100,7 @@ func (x *CheckLinksRequest) String() string {
 func (*CheckLinksRequest) ProtoMessage() {}
 
 func (x *CheckLinksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[127]
+	mi := &file_kv_v1_kv_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9717,7 +10113,7 @@ func (x *CheckLinksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckLinksRequest.ProtoReflect.Descriptor instead.
 func (*CheckLinksRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{127}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{131}
 }
 
 type CheckLinksResponse struct {
@@ -9729,7 +10125,7 @@ type CheckLinksResponse struct {
 
 func (x *CheckLinksResponse) Reset() {
 	*x = CheckLinksResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[128]
+	mi := &file_kv_v1_kv_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9741,7 +10137,7 @@ func (x *CheckLinksResponse) String() string {
 func (*CheckLinksResponse) ProtoMessage() {}
 
 func (x *CheckLinksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[128]
+	mi := &file_kv_v1_kv_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9754,7 +10150,7 @@ func (x *CheckLinksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckLinksResponse.ProtoReflect.Descriptor instead.
 func (*CheckLinksResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{128}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *CheckLinksResponse) GetBroken() []*BrokenLink {
@@ -9778,7 +10174,7 @@ type BrokenLink struct {
 
 func (x *BrokenLink) Reset() {
 	*x = BrokenLink{}
-	mi := &file_kv_v1_kv_proto_msgTypes[129]
+	mi := &file_kv_v1_kv_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9790,7 +10186,7 @@ func (x *BrokenLink) String() string {
 func (*BrokenLink) ProtoMessage() {}
 
 func (x *BrokenLink) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[129]
+	mi := &file_kv_v1_kv_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9803,7 +10199,7 @@ func (x *BrokenLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokenLink.ProtoReflect.Descriptor instead.
 func (*BrokenLink) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{129}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *BrokenLink) GetNode() string {
@@ -9851,7 +10247,7 @@ type Span_Attribute struct {
 
 func (x *Span_Attribute) Reset() {
 	*x = Span_Attribute{}
-	mi := &file_kv_v1_kv_proto_msgTypes[130]
+	mi := &file_kv_v1_kv_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9863,7 +10259,7 @@ func (x *Span_Attribute) String() string {
 func (*Span_Attribute) ProtoMessage() {}
 
 func (x *Span_Attribute) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[130]
+	mi := &file_kv_v1_kv_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9904,7 +10300,7 @@ type Span_Note struct {
 
 func (x *Span_Note) Reset() {
 	*x = Span_Note{}
-	mi := &file_kv_v1_kv_proto_msgTypes[131]
+	mi := &file_kv_v1_kv_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9916,7 +10312,7 @@ func (x *Span_Note) String() string {
 func (*Span_Note) ProtoMessage() {}
 
 func (x *Span_Note) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[131]
+	mi := &file_kv_v1_kv_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10353,7 +10749,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06gossip\x18\x03 \x01(\tR\x06gossip\x12\x14\n" +
 	"\x05admin\x18\x04 \x01(\tR\x05admin\x12\x12\n" +
 	"\x04zone\x18\x05 \x01(\tR\x04zone\x12\x12\n" +
-	"\x04disk\x18\x06 \x01(\x06R\x04disk\"\x99\x02\n" +
+	"\x04disk\x18\x06 \x01(\x06R\x04disk\"\xd3\x02\n" +
 	"\bKeyspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -10369,7 +10765,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"leaderZone\x12\x1f\n" +
 	"\vquota_bytes\x18\n" +
 	" \x01(\x04R\n" +
-	"quotaBytes\"O\n" +
+	"quotaBytes\x12\x1b\n" +
+	"\tread_only\x18\v \x01(\bR\breadOnly\x12\x1b\n" +
+	"\torigin_id\x18\f \x01(\x04R\boriginId\"O\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
 	"\amembers\x18\x02 \x03(\tR\amembers\x12\x16\n" +
@@ -10527,18 +10925,60 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vquota_bytes\x18\t \x01(\x04R\n" +
 	"quotaBytes\"L\n" +
 	"\x16CreateKeyspaceResponse\x122\n" +
-	"\bkeyspace\x18\x01 \x01(\v2\x16.dialkv.kv.v1.KeyspaceR\bkeyspace\"\xb2\x01\n" +
+	"\bkeyspace\x18\x01 \x01(\v2\x16.dialkv.kv.v1.KeyspaceR\bkeyspace\"\xfb\x01\n" +
 	"\x14AlterKeyspaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\breplicas\x18\x02 \x01(\rR\breplicas\x12$\n" +
 	"\vleader_zone\x18\x03 \x01(\tH\x00R\n" +
 	"leaderZone\x88\x01\x01\x12$\n" +
 	"\vquota_bytes\x18\x04 \x01(\x04H\x01R\n" +
-	"quotaBytes\x88\x01\x01B\x0e\n" +
+	"quotaBytes\x88\x01\x01\x12\x11\n" +
+	"\x01w\x18\x05 \x01(\tH\x02R\x01w\x88\x01\x01\x12 \n" +
+	"\tread_only\x18\x06 \x01(\bH\x03R\breadOnly\x88\x01\x01B\x0e\n" +
 	"\f_leader_zoneB\x0e\n" +
-	"\f_quota_bytes\"K\n" +
+	"\f_quota_bytesB\x04\n" +
+	"\x02_wB\f\n" +
+	"\n" +
+	"_read_only\"e\n" +
 	"\x15AlterKeyspaceResponse\x122\n" +
-	"\bkeyspace\x18\x01 \x01(\v2\x16.dialkv.kv.v1.KeyspaceR\bkeyspace\"+\n" +
+	"\bkeyspace\x18\x01 \x01(\v2\x16.dialkv.kv.v1.KeyspaceR\bkeyspace\x12\x18\n" +
+	"\alagging\x18\x02 \x03(\tR\alagging\"w\n" +
+	"\x0eMigrateRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06groups\x18\x02 \x01(\rR\x06groups\x12\x12\n" +
+	"\x04mode\x18\x03 \x01(\tR\x04mode\x12\f\n" +
+	"\x01w\x18\x04 \x01(\tR\x01w\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\xaa\x03\n" +
+	"\x0fMigrateResponse\x129\n" +
+	"\x05phase\x18\x01 \x01(\x0e2#.dialkv.kv.v1.MigrateResponse.PhaseR\x05phase\x12/\n" +
+	"\x04plan\x18\x02 \x01(\v2\x1b.dialkv.kv.v1.MigrationPlanR\x04plan\x122\n" +
+	"\bkeyspace\x18\x03 \x01(\v2\x16.dialkv.kv.v1.KeyspaceR\bkeyspace\x12\x1f\n" +
+	"\vcopied_keys\x18\x04 \x01(\x04R\n" +
+	"copiedKeys\x12!\n" +
+	"\fcopied_bytes\x18\x05 \x01(\x04R\vcopiedBytes\x12#\n" +
+	"\rverified_keys\x18\x06 \x01(\x04R\fverifiedKeys\x12\x1b\n" +
+	"\tpaused_ns\x18\a \x01(\x03R\bpausedNs\"q\n" +
+	"\x05Phase\x12\x15\n" +
+	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x0e\n" +
+	"\n" +
+	"PHASE_PLAN\x10\x01\x12\x0e\n" +
+	"\n" +
+	"PHASE_COPY\x10\x02\x12\x10\n" +
+	"\fPHASE_VERIFY\x10\x03\x12\x0f\n" +
+	"\vPHASE_PAUSE\x10\x04\x12\x0e\n" +
+	"\n" +
+	"PHASE_DONE\x10\x05\"\xb6\x01\n" +
+	"\rMigrationPlan\x12*\n" +
+	"\x04from\x18\x01 \x01(\v2\x16.dialkv.kv.v1.KeyspaceR\x04from\x12&\n" +
+	"\x02to\x18\x02 \x01(\v2\x16.dialkv.kv.v1.KeyspaceR\x02to\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x03 \x01(\x04R\tsizeBytes\x122\n" +
+	"\x05space\x18\x04 \x03(\v2\x1c.dialkv.kv.v1.MigrationSpaceR\x05space\"\x89\x01\n" +
+	"\x0eMigrationSpace\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
+	"\fneeded_bytes\x18\x02 \x01(\x04R\vneededBytes\x12,\n" +
+	"\x0favailable_bytes\x18\x03 \x01(\x04H\x00R\x0eavailableBytes\x88\x01\x01B\x12\n" +
+	"\x10_available_bytes\"+\n" +
 	"\x15DeleteKeyspaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x18\n" +
 	"\x16DeleteKeyspaceResponse\"@\n" +
@@ -10840,13 +11280,14 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05Write\x12\x1a.dialkv.kv.v1.WriteRequest\x1a\x1b.dialkv.kv.v1.WriteResponse\x12B\n" +
 	"\x05Watch\x12\x1a.dialkv.kv.v1.WatchRequest\x1a\x1b.dialkv.kv.v1.WatchResponse0\x012J\n" +
 	"\x04Peer\x12B\n" +
-	"\x06Stream\x12\x19.dialkv.kv.v1.StreamFrame\x1a\x19.dialkv.kv.v1.StreamFrame(\x010\x012\xe2\x13\n" +
+	"\x06Stream\x12\x19.dialkv.kv.v1.StreamFrame\x1a\x19.dialkv.kv.v1.StreamFrame(\x010\x012\xac\x14\n" +
 	"\x05Admin\x12C\n" +
 	"\x06Status\x12\x1b.dialkv.kv.v1.StatusRequest\x1a\x1c.dialkv.kv.v1.StatusResponse\x12=\n" +
 	"\x04Join\x12\x19.dialkv.kv.v1.JoinRequest\x1a\x1a.dialkv.kv.v1.JoinResponse\x12[\n" +
 	"\x0eCreateKeyspace\x12#.dialkv.kv.v1.CreateKeyspaceRequest\x1a$.dialkv.kv.v1.CreateKeyspaceResponse\x12[\n" +
 	"\x0eDeleteKeyspace\x12#.dialkv.kv.v1.DeleteKeyspaceRequest\x1a$.dialkv.kv.v1.DeleteKeyspaceResponse\x12X\n" +
-	"\rAlterKeyspace\x12\".dialkv.kv.v1.AlterKeyspaceRequest\x1a#.dialkv.kv.v1.AlterKeyspaceResponse\x12L\n" +
+	"\rAlterKeyspace\x12\".dialkv.kv.v1.AlterKeyspaceRequest\x1a#.dialkv.kv.v1.AlterKeyspaceResponse\x12H\n" +
+	"\aMigrate\x12\x1c.dialkv.kv.v1.MigrateRequest\x1a\x1d.dialkv.kv.v1.MigrateResponse0\x01\x12L\n" +
 	"\tSetFaults\x12\x1e.dialkv.kv.v1.SetFaultsRequest\x1a\x1f.dialkv.kv.v1.SetFaultsResponse\x12C\n" +
 	"\x06Faults\x12\x1b.dialkv.kv.v1.FaultsRequest\x1a\x1c.dialkv.kv.v1.FaultsResponse\x12I\n" +
 	"\bSlowDisk\x12\x1d.dialkv.kv.v1.SlowDiskRequest\x1a\x1e.dialkv.kv.v1.SlowDiskResponse\x12=\n" +
@@ -10891,345 +11332,358 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 	return file_kv_v1_kv_proto_rawDescData
 }
 
-var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 135)
+var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 139)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(Op)(0),                         // 0: dialkv.kv.v1.Op
 	(Format)(0),                     // 1: dialkv.kv.v1.Format
 	(Compare_Target)(0),             // 2: dialkv.kv.v1.Compare.Target
 	(Compare_Relation)(0),           // 3: dialkv.kv.v1.Compare.Relation
 	(Condition_Kind)(0),             // 4: dialkv.kv.v1.Condition.Kind
-	(*ReadRequest)(nil),             // 5: dialkv.kv.v1.ReadRequest
-	(*ReadResponse)(nil),            // 6: dialkv.kv.v1.ReadResponse
-	(*MissedWritesRequest)(nil),     // 7: dialkv.kv.v1.MissedWritesRequest
-	(*MissedWritesResponse)(nil),    // 8: dialkv.kv.v1.MissedWritesResponse
-	(*SessionRequest)(nil),          // 9: dialkv.kv.v1.SessionRequest
-	(*CompactSessionResponse)(nil),  // 10: dialkv.kv.v1.CompactSessionResponse
-	(*CheckSessionResponse)(nil),    // 11: dialkv.kv.v1.CheckSessionResponse
-	(*MissingWrites)(nil),           // 12: dialkv.kv.v1.MissingWrites
-	(*Lease)(nil),                   // 13: dialkv.kv.v1.Lease
-	(*WriteRequest)(nil),            // 14: dialkv.kv.v1.WriteRequest
-	(*Txn)(nil),                     // 15: dialkv.kv.v1.Txn
-	(*Compare)(nil),                 // 16: dialkv.kv.v1.Compare
-	(*Step)(nil),                    // 17: dialkv.kv.v1.Step
-	(*StepResult)(nil),              // 18: dialkv.kv.v1.StepResult
-	(*Condition)(nil),               // 19: dialkv.kv.v1.Condition
-	(*WriteResponse)(nil),           // 20: dialkv.kv.v1.WriteResponse
-	(*Item)(nil),                    // 21: dialkv.kv.v1.Item
-	(*Sibling)(nil),                 // 22: dialkv.kv.v1.Sibling
-	(*Proof)(nil),                   // 23: dialkv.kv.v1.Proof
-	(*Trace)(nil),                   // 24: dialkv.kv.v1.Trace
-	(*Span)(nil),                    // 25: dialkv.kv.v1.Span
-	(*Error)(nil),                   // 26: dialkv.kv.v1.Error
-	(*Gap)(nil),                     // 27: dialkv.kv.v1.Gap
-	(*WatchRequest)(nil),            // 28: dialkv.kv.v1.WatchRequest
-	(*WatchResponse)(nil),           // 29: dialkv.kv.v1.WatchResponse
-	(*FeedRequest)(nil),             // 30: dialkv.kv.v1.FeedRequest
-	(*FeedOpen)(nil),                // 31: dialkv.kv.v1.FeedOpen
-	(*FeedWatch)(nil),               // 32: dialkv.kv.v1.FeedWatch
-	(*FeedJoin)(nil),                // 33: dialkv.kv.v1.FeedJoin
-	(*FeedResponse)(nil),            // 34: dialkv.kv.v1.FeedResponse
-	(*FeedJoined)(nil),              // 35: dialkv.kv.v1.FeedJoined
-	(*Event)(nil),                   // 36: dialkv.kv.v1.Event
-	(*ManyRequest)(nil),             // 37: dialkv.kv.v1.ManyRequest
-	(*Cancel)(nil),                  // 38: dialkv.kv.v1.Cancel
-	(*ManyResponse)(nil),            // 39: dialkv.kv.v1.ManyResponse
-	(*TopologyRequest)(nil),         // 40: dialkv.kv.v1.TopologyRequest
-	(*TopologyResponse)(nil),        // 41: dialkv.kv.v1.TopologyResponse
-	(*GroupRef)(nil),                // 42: dialkv.kv.v1.GroupRef
-	(*GroupLeader)(nil),             // 43: dialkv.kv.v1.GroupLeader
-	(*Node)(nil),                    // 44: dialkv.kv.v1.Node
-	(*Keyspace)(nil),                // 45: dialkv.kv.v1.Keyspace
-	(*Group)(nil),                   // 46: dialkv.kv.v1.Group
-	(*CallRequest)(nil),             // 47: dialkv.kv.v1.CallRequest
-	(*Holdings)(nil),                // 48: dialkv.kv.v1.Holdings
-	(*Holding)(nil),                 // 49: dialkv.kv.v1.Holding
-	(*CallResponse)(nil),            // 50: dialkv.kv.v1.CallResponse
-	(*StreamFrame)(nil),             // 51: dialkv.kv.v1.StreamFrame
-	(*StatusRequest)(nil),           // 52: dialkv.kv.v1.StatusRequest
-	(*StatusResponse)(nil),          // 53: dialkv.kv.v1.StatusResponse
-	(*DiskSpace)(nil),               // 54: dialkv.kv.v1.DiskSpace
-	(*ReplicaStatus)(nil),           // 55: dialkv.kv.v1.ReplicaStatus
-	(*Member)(nil),                  // 56: dialkv.kv.v1.Member
-	(*JoinRequest)(nil),             // 57: dialkv.kv.v1.JoinRequest
-	(*JoinResponse)(nil),            // 58: dialkv.kv.v1.JoinResponse
-	(*CreateKeyspaceRequest)(nil),   // 59: dialkv.kv.v1.CreateKeyspaceRequest
-	(*CreateKeyspaceResponse)(nil),  // 60: dialkv.kv.v1.CreateKeyspaceResponse
-	(*AlterKeyspaceRequest)(nil),    // 61: dialkv.kv.v1.AlterKeyspaceRequest
-	(*AlterKeyspaceResponse)(nil),   // 62: dialkv.kv.v1.AlterKeyspaceResponse
-	(*DeleteKeyspaceRequest)(nil),   // 63: dialkv.kv.v1.DeleteKeyspaceRequest
-	(*DeleteKeyspaceResponse)(nil),  // 64: dialkv.kv.v1.DeleteKeyspaceResponse
-	(*SetFaultsRequest)(nil),        // 65: dialkv.kv.v1.SetFaultsRequest
-	(*SetFaultsResponse)(nil),       // 66: dialkv.kv.v1.SetFaultsResponse
-	(*FaultsRequest)(nil),           // 67: dialkv.kv.v1.FaultsRequest
-	(*FaultsResponse)(nil),          // 68: dialkv.kv.v1.FaultsResponse
-	(*SlowDiskRequest)(nil),         // 69: dialkv.kv.v1.SlowDiskRequest
-	(*SlowDiskResponse)(nil),        // 70: dialkv.kv.v1.SlowDiskResponse
-	(*SkewRequest)(nil),             // 71: dialkv.kv.v1.SkewRequest
-	(*SkewResponse)(nil),            // 72: dialkv.kv.v1.SkewResponse
-	(*LinkRule)(nil),                // 73: dialkv.kv.v1.LinkRule
-	(*DumpRequest)(nil),             // 74: dialkv.kv.v1.DumpRequest
-	(*DumpResponse)(nil),            // 75: dialkv.kv.v1.DumpResponse
-	(*InspectRequest)(nil),          // 76: dialkv.kv.v1.InspectRequest
-	(*InspectResponse)(nil),         // 77: dialkv.kv.v1.InspectResponse
-	(*InspectedEntry)(nil),          // 78: dialkv.kv.v1.InspectedEntry
-	(*InspectedSibling)(nil),        // 79: dialkv.kv.v1.InspectedSibling
-	(*DigestRequest)(nil),           // 80: dialkv.kv.v1.DigestRequest
-	(*DigestResponse)(nil),          // 81: dialkv.kv.v1.DigestResponse
-	(*KeyDigest)(nil),               // 82: dialkv.kv.v1.KeyDigest
-	(*RemoveNodeRequest)(nil),       // 83: dialkv.kv.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),      // 84: dialkv.kv.v1.RemoveNodeResponse
-	(*TransferLeaderRequest)(nil),   // 85: dialkv.kv.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),  // 86: dialkv.kv.v1.TransferLeaderResponse
-	(*DrainRequest)(nil),            // 87: dialkv.kv.v1.DrainRequest
-	(*DrainResponse)(nil),           // 88: dialkv.kv.v1.DrainResponse
-	(*Balancing)(nil),               // 89: dialkv.kv.v1.Balancing
-	(*SpaceShortage)(nil),           // 90: dialkv.kv.v1.SpaceShortage
-	(*BalancePlanRequest)(nil),      // 91: dialkv.kv.v1.BalancePlanRequest
-	(*BalancePlanResponse)(nil),     // 92: dialkv.kv.v1.BalancePlanResponse
-	(*ReplicaMove)(nil),             // 93: dialkv.kv.v1.ReplicaMove
-	(*CancelRemovalRequest)(nil),    // 94: dialkv.kv.v1.CancelRemovalRequest
-	(*CancelRemovalResponse)(nil),   // 95: dialkv.kv.v1.CancelRemovalResponse
-	(*PlacementRequest)(nil),        // 96: dialkv.kv.v1.PlacementRequest
-	(*PlacementResponse)(nil),       // 97: dialkv.kv.v1.PlacementResponse
-	(*PlacedNode)(nil),              // 98: dialkv.kv.v1.PlacedNode
-	(*PlacedKeyspace)(nil),          // 99: dialkv.kv.v1.PlacedKeyspace
-	(*PlacedGroup)(nil),             // 100: dialkv.kv.v1.PlacedGroup
-	(*PauseBalancingRequest)(nil),   // 101: dialkv.kv.v1.PauseBalancingRequest
-	(*PauseBalancingResponse)(nil),  // 102: dialkv.kv.v1.PauseBalancingResponse
-	(*SaveSnapshotRequest)(nil),     // 103: dialkv.kv.v1.SaveSnapshotRequest
-	(*SnapshotChunk)(nil),           // 104: dialkv.kv.v1.SnapshotChunk
-	(*RestoreSnapshotResponse)(nil), // 105: dialkv.kv.v1.RestoreSnapshotResponse
-	(*AccessRequest)(nil),           // 106: dialkv.kv.v1.AccessRequest
-	(*AccessResponse)(nil),          // 107: dialkv.kv.v1.AccessResponse
-	(*User)(nil),                    // 108: dialkv.kv.v1.User
-	(*Token)(nil),                   // 109: dialkv.kv.v1.Token
-	(*Role)(nil),                    // 110: dialkv.kv.v1.Role
-	(*KeyRange)(nil),                // 111: dialkv.kv.v1.KeyRange
-	(*SetUserRequest)(nil),          // 112: dialkv.kv.v1.SetUserRequest
-	(*SetUserResponse)(nil),         // 113: dialkv.kv.v1.SetUserResponse
-	(*RemoveUserRequest)(nil),       // 114: dialkv.kv.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),      // 115: dialkv.kv.v1.RemoveUserResponse
-	(*AddTokenRequest)(nil),         // 116: dialkv.kv.v1.AddTokenRequest
-	(*AddTokenResponse)(nil),        // 117: dialkv.kv.v1.AddTokenResponse
-	(*RevokeTokenRequest)(nil),      // 118: dialkv.kv.v1.RevokeTokenRequest
-	(*RevokeTokenResponse)(nil),     // 119: dialkv.kv.v1.RevokeTokenResponse
-	(*GrantRequest)(nil),            // 120: dialkv.kv.v1.GrantRequest
-	(*GrantResponse)(nil),           // 121: dialkv.kv.v1.GrantResponse
-	(*GossipKeys)(nil),              // 122: dialkv.kv.v1.GossipKeys
-	(*GossipKeysRequest)(nil),       // 123: dialkv.kv.v1.GossipKeysRequest
-	(*GossipKeysResponse)(nil),      // 124: dialkv.kv.v1.GossipKeysResponse
-	(*RotateGossipKeyRequest)(nil),  // 125: dialkv.kv.v1.RotateGossipKeyRequest
-	(*RotateGossipKeyResponse)(nil), // 126: dialkv.kv.v1.RotateGossipKeyResponse
-	(*OpenPageRequest)(nil),         // 127: dialkv.kv.v1.OpenPageRequest
-	(*OpenPageResponse)(nil),        // 128: dialkv.kv.v1.OpenPageResponse
-	(*FinishUpgradeRequest)(nil),    // 129: dialkv.kv.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),   // 130: dialkv.kv.v1.FinishUpgradeResponse
-	(*NodeFormat)(nil),              // 131: dialkv.kv.v1.NodeFormat
-	(*CheckLinksRequest)(nil),       // 132: dialkv.kv.v1.CheckLinksRequest
-	(*CheckLinksResponse)(nil),      // 133: dialkv.kv.v1.CheckLinksResponse
-	(*BrokenLink)(nil),              // 134: dialkv.kv.v1.BrokenLink
-	(*Span_Attribute)(nil),          // 135: dialkv.kv.v1.Span.Attribute
-	(*Span_Note)(nil),               // 136: dialkv.kv.v1.Span.Note
-	nil,                             // 137: dialkv.kv.v1.StatusResponse.GroupSizesEntry
-	nil,                             // 138: dialkv.kv.v1.ReplicaStatus.BacklogEntry
-	nil,                             // 139: dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	(MigrateResponse_Phase)(0),      // 5: dialkv.kv.v1.MigrateResponse.Phase
+	(*ReadRequest)(nil),             // 6: dialkv.kv.v1.ReadRequest
+	(*ReadResponse)(nil),            // 7: dialkv.kv.v1.ReadResponse
+	(*MissedWritesRequest)(nil),     // 8: dialkv.kv.v1.MissedWritesRequest
+	(*MissedWritesResponse)(nil),    // 9: dialkv.kv.v1.MissedWritesResponse
+	(*SessionRequest)(nil),          // 10: dialkv.kv.v1.SessionRequest
+	(*CompactSessionResponse)(nil),  // 11: dialkv.kv.v1.CompactSessionResponse
+	(*CheckSessionResponse)(nil),    // 12: dialkv.kv.v1.CheckSessionResponse
+	(*MissingWrites)(nil),           // 13: dialkv.kv.v1.MissingWrites
+	(*Lease)(nil),                   // 14: dialkv.kv.v1.Lease
+	(*WriteRequest)(nil),            // 15: dialkv.kv.v1.WriteRequest
+	(*Txn)(nil),                     // 16: dialkv.kv.v1.Txn
+	(*Compare)(nil),                 // 17: dialkv.kv.v1.Compare
+	(*Step)(nil),                    // 18: dialkv.kv.v1.Step
+	(*StepResult)(nil),              // 19: dialkv.kv.v1.StepResult
+	(*Condition)(nil),               // 20: dialkv.kv.v1.Condition
+	(*WriteResponse)(nil),           // 21: dialkv.kv.v1.WriteResponse
+	(*Item)(nil),                    // 22: dialkv.kv.v1.Item
+	(*Sibling)(nil),                 // 23: dialkv.kv.v1.Sibling
+	(*Proof)(nil),                   // 24: dialkv.kv.v1.Proof
+	(*Trace)(nil),                   // 25: dialkv.kv.v1.Trace
+	(*Span)(nil),                    // 26: dialkv.kv.v1.Span
+	(*Error)(nil),                   // 27: dialkv.kv.v1.Error
+	(*Gap)(nil),                     // 28: dialkv.kv.v1.Gap
+	(*WatchRequest)(nil),            // 29: dialkv.kv.v1.WatchRequest
+	(*WatchResponse)(nil),           // 30: dialkv.kv.v1.WatchResponse
+	(*FeedRequest)(nil),             // 31: dialkv.kv.v1.FeedRequest
+	(*FeedOpen)(nil),                // 32: dialkv.kv.v1.FeedOpen
+	(*FeedWatch)(nil),               // 33: dialkv.kv.v1.FeedWatch
+	(*FeedJoin)(nil),                // 34: dialkv.kv.v1.FeedJoin
+	(*FeedResponse)(nil),            // 35: dialkv.kv.v1.FeedResponse
+	(*FeedJoined)(nil),              // 36: dialkv.kv.v1.FeedJoined
+	(*Event)(nil),                   // 37: dialkv.kv.v1.Event
+	(*ManyRequest)(nil),             // 38: dialkv.kv.v1.ManyRequest
+	(*Cancel)(nil),                  // 39: dialkv.kv.v1.Cancel
+	(*ManyResponse)(nil),            // 40: dialkv.kv.v1.ManyResponse
+	(*TopologyRequest)(nil),         // 41: dialkv.kv.v1.TopologyRequest
+	(*TopologyResponse)(nil),        // 42: dialkv.kv.v1.TopologyResponse
+	(*GroupRef)(nil),                // 43: dialkv.kv.v1.GroupRef
+	(*GroupLeader)(nil),             // 44: dialkv.kv.v1.GroupLeader
+	(*Node)(nil),                    // 45: dialkv.kv.v1.Node
+	(*Keyspace)(nil),                // 46: dialkv.kv.v1.Keyspace
+	(*Group)(nil),                   // 47: dialkv.kv.v1.Group
+	(*CallRequest)(nil),             // 48: dialkv.kv.v1.CallRequest
+	(*Holdings)(nil),                // 49: dialkv.kv.v1.Holdings
+	(*Holding)(nil),                 // 50: dialkv.kv.v1.Holding
+	(*CallResponse)(nil),            // 51: dialkv.kv.v1.CallResponse
+	(*StreamFrame)(nil),             // 52: dialkv.kv.v1.StreamFrame
+	(*StatusRequest)(nil),           // 53: dialkv.kv.v1.StatusRequest
+	(*StatusResponse)(nil),          // 54: dialkv.kv.v1.StatusResponse
+	(*DiskSpace)(nil),               // 55: dialkv.kv.v1.DiskSpace
+	(*ReplicaStatus)(nil),           // 56: dialkv.kv.v1.ReplicaStatus
+	(*Member)(nil),                  // 57: dialkv.kv.v1.Member
+	(*JoinRequest)(nil),             // 58: dialkv.kv.v1.JoinRequest
+	(*JoinResponse)(nil),            // 59: dialkv.kv.v1.JoinResponse
+	(*CreateKeyspaceRequest)(nil),   // 60: dialkv.kv.v1.CreateKeyspaceRequest
+	(*CreateKeyspaceResponse)(nil),  // 61: dialkv.kv.v1.CreateKeyspaceResponse
+	(*AlterKeyspaceRequest)(nil),    // 62: dialkv.kv.v1.AlterKeyspaceRequest
+	(*AlterKeyspaceResponse)(nil),   // 63: dialkv.kv.v1.AlterKeyspaceResponse
+	(*MigrateRequest)(nil),          // 64: dialkv.kv.v1.MigrateRequest
+	(*MigrateResponse)(nil),         // 65: dialkv.kv.v1.MigrateResponse
+	(*MigrationPlan)(nil),           // 66: dialkv.kv.v1.MigrationPlan
+	(*MigrationSpace)(nil),          // 67: dialkv.kv.v1.MigrationSpace
+	(*DeleteKeyspaceRequest)(nil),   // 68: dialkv.kv.v1.DeleteKeyspaceRequest
+	(*DeleteKeyspaceResponse)(nil),  // 69: dialkv.kv.v1.DeleteKeyspaceResponse
+	(*SetFaultsRequest)(nil),        // 70: dialkv.kv.v1.SetFaultsRequest
+	(*SetFaultsResponse)(nil),       // 71: dialkv.kv.v1.SetFaultsResponse
+	(*FaultsRequest)(nil),           // 72: dialkv.kv.v1.FaultsRequest
+	(*FaultsResponse)(nil),          // 73: dialkv.kv.v1.FaultsResponse
+	(*SlowDiskRequest)(nil),         // 74: dialkv.kv.v1.SlowDiskRequest
+	(*SlowDiskResponse)(nil),        // 75: dialkv.kv.v1.SlowDiskResponse
+	(*SkewRequest)(nil),             // 76: dialkv.kv.v1.SkewRequest
+	(*SkewResponse)(nil),            // 77: dialkv.kv.v1.SkewResponse
+	(*LinkRule)(nil),                // 78: dialkv.kv.v1.LinkRule
+	(*DumpRequest)(nil),             // 79: dialkv.kv.v1.DumpRequest
+	(*DumpResponse)(nil),            // 80: dialkv.kv.v1.DumpResponse
+	(*InspectRequest)(nil),          // 81: dialkv.kv.v1.InspectRequest
+	(*InspectResponse)(nil),         // 82: dialkv.kv.v1.InspectResponse
+	(*InspectedEntry)(nil),          // 83: dialkv.kv.v1.InspectedEntry
+	(*InspectedSibling)(nil),        // 84: dialkv.kv.v1.InspectedSibling
+	(*DigestRequest)(nil),           // 85: dialkv.kv.v1.DigestRequest
+	(*DigestResponse)(nil),          // 86: dialkv.kv.v1.DigestResponse
+	(*KeyDigest)(nil),               // 87: dialkv.kv.v1.KeyDigest
+	(*RemoveNodeRequest)(nil),       // 88: dialkv.kv.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),      // 89: dialkv.kv.v1.RemoveNodeResponse
+	(*TransferLeaderRequest)(nil),   // 90: dialkv.kv.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),  // 91: dialkv.kv.v1.TransferLeaderResponse
+	(*DrainRequest)(nil),            // 92: dialkv.kv.v1.DrainRequest
+	(*DrainResponse)(nil),           // 93: dialkv.kv.v1.DrainResponse
+	(*Balancing)(nil),               // 94: dialkv.kv.v1.Balancing
+	(*SpaceShortage)(nil),           // 95: dialkv.kv.v1.SpaceShortage
+	(*BalancePlanRequest)(nil),      // 96: dialkv.kv.v1.BalancePlanRequest
+	(*BalancePlanResponse)(nil),     // 97: dialkv.kv.v1.BalancePlanResponse
+	(*ReplicaMove)(nil),             // 98: dialkv.kv.v1.ReplicaMove
+	(*CancelRemovalRequest)(nil),    // 99: dialkv.kv.v1.CancelRemovalRequest
+	(*CancelRemovalResponse)(nil),   // 100: dialkv.kv.v1.CancelRemovalResponse
+	(*PlacementRequest)(nil),        // 101: dialkv.kv.v1.PlacementRequest
+	(*PlacementResponse)(nil),       // 102: dialkv.kv.v1.PlacementResponse
+	(*PlacedNode)(nil),              // 103: dialkv.kv.v1.PlacedNode
+	(*PlacedKeyspace)(nil),          // 104: dialkv.kv.v1.PlacedKeyspace
+	(*PlacedGroup)(nil),             // 105: dialkv.kv.v1.PlacedGroup
+	(*PauseBalancingRequest)(nil),   // 106: dialkv.kv.v1.PauseBalancingRequest
+	(*PauseBalancingResponse)(nil),  // 107: dialkv.kv.v1.PauseBalancingResponse
+	(*SaveSnapshotRequest)(nil),     // 108: dialkv.kv.v1.SaveSnapshotRequest
+	(*SnapshotChunk)(nil),           // 109: dialkv.kv.v1.SnapshotChunk
+	(*RestoreSnapshotResponse)(nil), // 110: dialkv.kv.v1.RestoreSnapshotResponse
+	(*AccessRequest)(nil),           // 111: dialkv.kv.v1.AccessRequest
+	(*AccessResponse)(nil),          // 112: dialkv.kv.v1.AccessResponse
+	(*User)(nil),                    // 113: dialkv.kv.v1.User
+	(*Token)(nil),                   // 114: dialkv.kv.v1.Token
+	(*Role)(nil),                    // 115: dialkv.kv.v1.Role
+	(*KeyRange)(nil),                // 116: dialkv.kv.v1.KeyRange
+	(*SetUserRequest)(nil),          // 117: dialkv.kv.v1.SetUserRequest
+	(*SetUserResponse)(nil),         // 118: dialkv.kv.v1.SetUserResponse
+	(*RemoveUserRequest)(nil),       // 119: dialkv.kv.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),      // 120: dialkv.kv.v1.RemoveUserResponse
+	(*AddTokenRequest)(nil),         // 121: dialkv.kv.v1.AddTokenRequest
+	(*AddTokenResponse)(nil),        // 122: dialkv.kv.v1.AddTokenResponse
+	(*RevokeTokenRequest)(nil),      // 123: dialkv.kv.v1.RevokeTokenRequest
+	(*RevokeTokenResponse)(nil),     // 124: dialkv.kv.v1.RevokeTokenResponse
+	(*GrantRequest)(nil),            // 125: dialkv.kv.v1.GrantRequest
+	(*GrantResponse)(nil),           // 126: dialkv.kv.v1.GrantResponse
+	(*GossipKeys)(nil),              // 127: dialkv.kv.v1.GossipKeys
+	(*GossipKeysRequest)(nil),       // 128: dialkv.kv.v1.GossipKeysRequest
+	(*GossipKeysResponse)(nil),      // 129: dialkv.kv.v1.GossipKeysResponse
+	(*RotateGossipKeyRequest)(nil),  // 130: dialkv.kv.v1.RotateGossipKeyRequest
+	(*RotateGossipKeyResponse)(nil), // 131: dialkv.kv.v1.RotateGossipKeyResponse
+	(*OpenPageRequest)(nil),         // 132: dialkv.kv.v1.OpenPageRequest
+	(*OpenPageResponse)(nil),        // 133: dialkv.kv.v1.OpenPageResponse
+	(*FinishUpgradeRequest)(nil),    // 134: dialkv.kv.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),   // 135: dialkv.kv.v1.FinishUpgradeResponse
+	(*NodeFormat)(nil),              // 136: dialkv.kv.v1.NodeFormat
+	(*CheckLinksRequest)(nil),       // 137: dialkv.kv.v1.CheckLinksRequest
+	(*CheckLinksResponse)(nil),      // 138: dialkv.kv.v1.CheckLinksResponse
+	(*BrokenLink)(nil),              // 139: dialkv.kv.v1.BrokenLink
+	(*Span_Attribute)(nil),          // 140: dialkv.kv.v1.Span.Attribute
+	(*Span_Note)(nil),               // 141: dialkv.kv.v1.Span.Note
+	nil,                             // 142: dialkv.kv.v1.StatusResponse.GroupSizesEntry
+	nil,                             // 143: dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	nil,                             // 144: dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
-	24,  // 0: dialkv.kv.v1.ReadRequest.trace:type_name -> dialkv.kv.v1.Trace
-	21,  // 1: dialkv.kv.v1.ReadResponse.items:type_name -> dialkv.kv.v1.Item
-	23,  // 2: dialkv.kv.v1.ReadResponse.proof:type_name -> dialkv.kv.v1.Proof
-	26,  // 3: dialkv.kv.v1.ReadResponse.error:type_name -> dialkv.kv.v1.Error
-	13,  // 4: dialkv.kv.v1.ReadResponse.leases:type_name -> dialkv.kv.v1.Lease
-	25,  // 5: dialkv.kv.v1.ReadResponse.spans:type_name -> dialkv.kv.v1.Span
-	26,  // 6: dialkv.kv.v1.CompactSessionResponse.error:type_name -> dialkv.kv.v1.Error
-	12,  // 7: dialkv.kv.v1.CheckSessionResponse.missing:type_name -> dialkv.kv.v1.MissingWrites
-	26,  // 8: dialkv.kv.v1.CheckSessionResponse.error:type_name -> dialkv.kv.v1.Error
+	25,  // 0: dialkv.kv.v1.ReadRequest.trace:type_name -> dialkv.kv.v1.Trace
+	22,  // 1: dialkv.kv.v1.ReadResponse.items:type_name -> dialkv.kv.v1.Item
+	24,  // 2: dialkv.kv.v1.ReadResponse.proof:type_name -> dialkv.kv.v1.Proof
+	27,  // 3: dialkv.kv.v1.ReadResponse.error:type_name -> dialkv.kv.v1.Error
+	14,  // 4: dialkv.kv.v1.ReadResponse.leases:type_name -> dialkv.kv.v1.Lease
+	26,  // 5: dialkv.kv.v1.ReadResponse.spans:type_name -> dialkv.kv.v1.Span
+	27,  // 6: dialkv.kv.v1.CompactSessionResponse.error:type_name -> dialkv.kv.v1.Error
+	13,  // 7: dialkv.kv.v1.CheckSessionResponse.missing:type_name -> dialkv.kv.v1.MissingWrites
+	27,  // 8: dialkv.kv.v1.CheckSessionResponse.error:type_name -> dialkv.kv.v1.Error
 	0,   // 9: dialkv.kv.v1.WriteRequest.op:type_name -> dialkv.kv.v1.Op
-	19,  // 10: dialkv.kv.v1.WriteRequest.condition:type_name -> dialkv.kv.v1.Condition
-	15,  // 11: dialkv.kv.v1.WriteRequest.txn:type_name -> dialkv.kv.v1.Txn
-	24,  // 12: dialkv.kv.v1.WriteRequest.trace:type_name -> dialkv.kv.v1.Trace
-	16,  // 13: dialkv.kv.v1.Txn.if:type_name -> dialkv.kv.v1.Compare
-	17,  // 14: dialkv.kv.v1.Txn.then:type_name -> dialkv.kv.v1.Step
-	17,  // 15: dialkv.kv.v1.Txn.else:type_name -> dialkv.kv.v1.Step
+	20,  // 10: dialkv.kv.v1.WriteRequest.condition:type_name -> dialkv.kv.v1.Condition
+	16,  // 11: dialkv.kv.v1.WriteRequest.txn:type_name -> dialkv.kv.v1.Txn
+	25,  // 12: dialkv.kv.v1.WriteRequest.trace:type_name -> dialkv.kv.v1.Trace
+	17,  // 13: dialkv.kv.v1.Txn.if:type_name -> dialkv.kv.v1.Compare
+	18,  // 14: dialkv.kv.v1.Txn.then:type_name -> dialkv.kv.v1.Step
+	18,  // 15: dialkv.kv.v1.Txn.else:type_name -> dialkv.kv.v1.Step
 	2,   // 16: dialkv.kv.v1.Compare.target:type_name -> dialkv.kv.v1.Compare.Target
 	3,   // 17: dialkv.kv.v1.Compare.relation:type_name -> dialkv.kv.v1.Compare.Relation
 	0,   // 18: dialkv.kv.v1.Step.op:type_name -> dialkv.kv.v1.Op
 	4,   // 19: dialkv.kv.v1.Condition.kind:type_name -> dialkv.kv.v1.Condition.Kind
-	23,  // 20: dialkv.kv.v1.WriteResponse.proof:type_name -> dialkv.kv.v1.Proof
-	26,  // 21: dialkv.kv.v1.WriteResponse.error:type_name -> dialkv.kv.v1.Error
-	18,  // 22: dialkv.kv.v1.WriteResponse.steps:type_name -> dialkv.kv.v1.StepResult
-	25,  // 23: dialkv.kv.v1.WriteResponse.spans:type_name -> dialkv.kv.v1.Span
-	22,  // 24: dialkv.kv.v1.Item.siblings:type_name -> dialkv.kv.v1.Sibling
-	135, // 25: dialkv.kv.v1.Span.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	136, // 26: dialkv.kv.v1.Span.notes:type_name -> dialkv.kv.v1.Span.Note
-	27,  // 27: dialkv.kv.v1.Error.gap:type_name -> dialkv.kv.v1.Gap
-	36,  // 28: dialkv.kv.v1.WatchResponse.events:type_name -> dialkv.kv.v1.Event
-	26,  // 29: dialkv.kv.v1.WatchResponse.error:type_name -> dialkv.kv.v1.Error
-	31,  // 30: dialkv.kv.v1.FeedRequest.open:type_name -> dialkv.kv.v1.FeedOpen
-	33,  // 31: dialkv.kv.v1.FeedRequest.join:type_name -> dialkv.kv.v1.FeedJoin
-	28,  // 32: dialkv.kv.v1.FeedOpen.position:type_name -> dialkv.kv.v1.WatchRequest
-	32,  // 33: dialkv.kv.v1.FeedOpen.watches:type_name -> dialkv.kv.v1.FeedWatch
-	28,  // 34: dialkv.kv.v1.FeedJoin.watch:type_name -> dialkv.kv.v1.WatchRequest
-	24,  // 35: dialkv.kv.v1.FeedJoin.trace:type_name -> dialkv.kv.v1.Trace
-	29,  // 36: dialkv.kv.v1.FeedResponse.changes:type_name -> dialkv.kv.v1.WatchResponse
-	35,  // 37: dialkv.kv.v1.FeedResponse.joined:type_name -> dialkv.kv.v1.FeedJoined
-	26,  // 38: dialkv.kv.v1.FeedResponse.error:type_name -> dialkv.kv.v1.Error
-	29,  // 39: dialkv.kv.v1.FeedJoined.changes:type_name -> dialkv.kv.v1.WatchResponse
-	29,  // 40: dialkv.kv.v1.FeedJoined.position:type_name -> dialkv.kv.v1.WatchResponse
-	5,   // 41: dialkv.kv.v1.ManyRequest.read:type_name -> dialkv.kv.v1.ReadRequest
-	14,  // 42: dialkv.kv.v1.ManyRequest.write:type_name -> dialkv.kv.v1.WriteRequest
-	38,  // 43: dialkv.kv.v1.ManyRequest.cancel:type_name -> dialkv.kv.v1.Cancel
-	37,  // 44: dialkv.kv.v1.ManyRequest.more:type_name -> dialkv.kv.v1.ManyRequest
-	6,   // 45: dialkv.kv.v1.ManyResponse.read:type_name -> dialkv.kv.v1.ReadResponse
-	20,  // 46: dialkv.kv.v1.ManyResponse.write:type_name -> dialkv.kv.v1.WriteResponse
-	39,  // 47: dialkv.kv.v1.ManyResponse.more:type_name -> dialkv.kv.v1.ManyResponse
-	44,  // 48: dialkv.kv.v1.TopologyResponse.nodes:type_name -> dialkv.kv.v1.Node
-	45,  // 49: dialkv.kv.v1.TopologyResponse.keyspaces:type_name -> dialkv.kv.v1.Keyspace
-	26,  // 50: dialkv.kv.v1.TopologyResponse.error:type_name -> dialkv.kv.v1.Error
-	43,  // 51: dialkv.kv.v1.TopologyResponse.leaders:type_name -> dialkv.kv.v1.GroupLeader
-	42,  // 52: dialkv.kv.v1.TopologyResponse.no_majority:type_name -> dialkv.kv.v1.GroupRef
-	42,  // 53: dialkv.kv.v1.TopologyResponse.not_serving:type_name -> dialkv.kv.v1.GroupRef
-	46,  // 54: dialkv.kv.v1.Keyspace.placement:type_name -> dialkv.kv.v1.Group
-	24,  // 55: dialkv.kv.v1.CallRequest.trace:type_name -> dialkv.kv.v1.Trace
-	49,  // 56: dialkv.kv.v1.Holdings.groups:type_name -> dialkv.kv.v1.Holding
-	26,  // 57: dialkv.kv.v1.CallResponse.error:type_name -> dialkv.kv.v1.Error
-	25,  // 58: dialkv.kv.v1.CallResponse.spans:type_name -> dialkv.kv.v1.Span
-	55,  // 59: dialkv.kv.v1.StatusResponse.replicas:type_name -> dialkv.kv.v1.ReplicaStatus
-	56,  // 60: dialkv.kv.v1.StatusResponse.members:type_name -> dialkv.kv.v1.Member
-	44,  // 61: dialkv.kv.v1.StatusResponse.self:type_name -> dialkv.kv.v1.Node
-	89,  // 62: dialkv.kv.v1.StatusResponse.balancing:type_name -> dialkv.kv.v1.Balancing
-	54,  // 63: dialkv.kv.v1.StatusResponse.disk:type_name -> dialkv.kv.v1.DiskSpace
-	137, // 64: dialkv.kv.v1.StatusResponse.group_sizes:type_name -> dialkv.kv.v1.StatusResponse.GroupSizesEntry
+	24,  // 20: dialkv.kv.v1.WriteResponse.proof:type_name -> dialkv.kv.v1.Proof
+	27,  // 21: dialkv.kv.v1.WriteResponse.error:type_name -> dialkv.kv.v1.Error
+	19,  // 22: dialkv.kv.v1.WriteResponse.steps:type_name -> dialkv.kv.v1.StepResult
+	26,  // 23: dialkv.kv.v1.WriteResponse.spans:type_name -> dialkv.kv.v1.Span
+	23,  // 24: dialkv.kv.v1.Item.siblings:type_name -> dialkv.kv.v1.Sibling
+	140, // 25: dialkv.kv.v1.Span.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	141, // 26: dialkv.kv.v1.Span.notes:type_name -> dialkv.kv.v1.Span.Note
+	28,  // 27: dialkv.kv.v1.Error.gap:type_name -> dialkv.kv.v1.Gap
+	37,  // 28: dialkv.kv.v1.WatchResponse.events:type_name -> dialkv.kv.v1.Event
+	27,  // 29: dialkv.kv.v1.WatchResponse.error:type_name -> dialkv.kv.v1.Error
+	32,  // 30: dialkv.kv.v1.FeedRequest.open:type_name -> dialkv.kv.v1.FeedOpen
+	34,  // 31: dialkv.kv.v1.FeedRequest.join:type_name -> dialkv.kv.v1.FeedJoin
+	29,  // 32: dialkv.kv.v1.FeedOpen.position:type_name -> dialkv.kv.v1.WatchRequest
+	33,  // 33: dialkv.kv.v1.FeedOpen.watches:type_name -> dialkv.kv.v1.FeedWatch
+	29,  // 34: dialkv.kv.v1.FeedJoin.watch:type_name -> dialkv.kv.v1.WatchRequest
+	25,  // 35: dialkv.kv.v1.FeedJoin.trace:type_name -> dialkv.kv.v1.Trace
+	30,  // 36: dialkv.kv.v1.FeedResponse.changes:type_name -> dialkv.kv.v1.WatchResponse
+	36,  // 37: dialkv.kv.v1.FeedResponse.joined:type_name -> dialkv.kv.v1.FeedJoined
+	27,  // 38: dialkv.kv.v1.FeedResponse.error:type_name -> dialkv.kv.v1.Error
+	30,  // 39: dialkv.kv.v1.FeedJoined.changes:type_name -> dialkv.kv.v1.WatchResponse
+	30,  // 40: dialkv.kv.v1.FeedJoined.position:type_name -> dialkv.kv.v1.WatchResponse
+	6,   // 41: dialkv.kv.v1.ManyRequest.read:type_name -> dialkv.kv.v1.ReadRequest
+	15,  // 42: dialkv.kv.v1.ManyRequest.write:type_name -> dialkv.kv.v1.WriteRequest
+	39,  // 43: dialkv.kv.v1.ManyRequest.cancel:type_name -> dialkv.kv.v1.Cancel
+	38,  // 44: dialkv.kv.v1.ManyRequest.more:type_name -> dialkv.kv.v1.ManyRequest
+	7,   // 45: dialkv.kv.v1.ManyResponse.read:type_name -> dialkv.kv.v1.ReadResponse
+	21,  // 46: dialkv.kv.v1.ManyResponse.write:type_name -> dialkv.kv.v1.WriteResponse
+	40,  // 47: dialkv.kv.v1.ManyResponse.more:type_name -> dialkv.kv.v1.ManyResponse
+	45,  // 48: dialkv.kv.v1.TopologyResponse.nodes:type_name -> dialkv.kv.v1.Node
+	46,  // 49: dialkv.kv.v1.TopologyResponse.keyspaces:type_name -> dialkv.kv.v1.Keyspace
+	27,  // 50: dialkv.kv.v1.TopologyResponse.error:type_name -> dialkv.kv.v1.Error
+	44,  // 51: dialkv.kv.v1.TopologyResponse.leaders:type_name -> dialkv.kv.v1.GroupLeader
+	43,  // 52: dialkv.kv.v1.TopologyResponse.no_majority:type_name -> dialkv.kv.v1.GroupRef
+	43,  // 53: dialkv.kv.v1.TopologyResponse.not_serving:type_name -> dialkv.kv.v1.GroupRef
+	47,  // 54: dialkv.kv.v1.Keyspace.placement:type_name -> dialkv.kv.v1.Group
+	25,  // 55: dialkv.kv.v1.CallRequest.trace:type_name -> dialkv.kv.v1.Trace
+	50,  // 56: dialkv.kv.v1.Holdings.groups:type_name -> dialkv.kv.v1.Holding
+	27,  // 57: dialkv.kv.v1.CallResponse.error:type_name -> dialkv.kv.v1.Error
+	26,  // 58: dialkv.kv.v1.CallResponse.spans:type_name -> dialkv.kv.v1.Span
+	56,  // 59: dialkv.kv.v1.StatusResponse.replicas:type_name -> dialkv.kv.v1.ReplicaStatus
+	57,  // 60: dialkv.kv.v1.StatusResponse.members:type_name -> dialkv.kv.v1.Member
+	45,  // 61: dialkv.kv.v1.StatusResponse.self:type_name -> dialkv.kv.v1.Node
+	94,  // 62: dialkv.kv.v1.StatusResponse.balancing:type_name -> dialkv.kv.v1.Balancing
+	55,  // 63: dialkv.kv.v1.StatusResponse.disk:type_name -> dialkv.kv.v1.DiskSpace
+	142, // 64: dialkv.kv.v1.StatusResponse.group_sizes:type_name -> dialkv.kv.v1.StatusResponse.GroupSizesEntry
 	1,   // 65: dialkv.kv.v1.StatusResponse.format:type_name -> dialkv.kv.v1.Format
-	26,  // 66: dialkv.kv.v1.StatusResponse.failures:type_name -> dialkv.kv.v1.Error
-	138, // 67: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
-	44,  // 68: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
+	27,  // 66: dialkv.kv.v1.StatusResponse.failures:type_name -> dialkv.kv.v1.Error
+	143, // 67: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	45,  // 68: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
 	1,   // 69: dialkv.kv.v1.JoinRequest.newest_format:type_name -> dialkv.kv.v1.Format
-	44,  // 70: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
-	122, // 71: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	45,  // 70: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
+	127, // 71: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
 	1,   // 72: dialkv.kv.v1.JoinResponse.format:type_name -> dialkv.kv.v1.Format
-	45,  // 73: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	45,  // 74: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	73,  // 75: dialkv.kv.v1.SetFaultsRequest.rules:type_name -> dialkv.kv.v1.LinkRule
-	73,  // 76: dialkv.kv.v1.FaultsResponse.rules:type_name -> dialkv.kv.v1.LinkRule
-	21,  // 77: dialkv.kv.v1.DumpResponse.items:type_name -> dialkv.kv.v1.Item
-	78,  // 78: dialkv.kv.v1.InspectResponse.log:type_name -> dialkv.kv.v1.InspectedEntry
-	79,  // 79: dialkv.kv.v1.InspectResponse.siblings:type_name -> dialkv.kv.v1.InspectedSibling
-	82,  // 80: dialkv.kv.v1.DigestResponse.keys:type_name -> dialkv.kv.v1.KeyDigest
-	90,  // 81: dialkv.kv.v1.Balancing.shortages:type_name -> dialkv.kv.v1.SpaceShortage
-	93,  // 82: dialkv.kv.v1.BalancePlanResponse.running:type_name -> dialkv.kv.v1.ReplicaMove
-	93,  // 83: dialkv.kv.v1.BalancePlanResponse.planned:type_name -> dialkv.kv.v1.ReplicaMove
-	98,  // 84: dialkv.kv.v1.PlacementResponse.nodes:type_name -> dialkv.kv.v1.PlacedNode
-	99,  // 85: dialkv.kv.v1.PlacementResponse.keyspaces:type_name -> dialkv.kv.v1.PlacedKeyspace
-	100, // 86: dialkv.kv.v1.PlacedKeyspace.groups:type_name -> dialkv.kv.v1.PlacedGroup
-	108, // 87: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
-	110, // 88: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
-	109, // 89: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
-	111, // 90: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
-	111, // 91: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
-	122, // 92: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	139, // 93: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
-	1,   // 94: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
-	131, // 95: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
-	1,   // 96: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
-	134, // 97: dialkv.kv.v1.CheckLinksResponse.broken:type_name -> dialkv.kv.v1.BrokenLink
-	135, // 98: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	5,   // 99: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
-	14,  // 100: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
-	40,  // 101: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
-	28,  // 102: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	30,  // 103: dialkv.kv.v1.KV.Feed:input_type -> dialkv.kv.v1.FeedRequest
-	37,  // 104: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
-	9,   // 105: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
-	9,   // 106: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
-	7,   // 107: dialkv.kv.v1.KV.MissedWrites:input_type -> dialkv.kv.v1.MissedWritesRequest
-	5,   // 108: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
-	14,  // 109: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
-	28,  // 110: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	51,  // 111: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
-	52,  // 112: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
-	57,  // 113: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
-	59,  // 114: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
-	63,  // 115: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
-	61,  // 116: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
-	65,  // 117: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
-	67,  // 118: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
-	69,  // 119: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
-	71,  // 120: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
-	74,  // 121: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
-	80,  // 122: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
-	76,  // 123: dialkv.kv.v1.Admin.Inspect:input_type -> dialkv.kv.v1.InspectRequest
-	83,  // 124: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
-	94,  // 125: dialkv.kv.v1.Admin.CancelRemoval:input_type -> dialkv.kv.v1.CancelRemovalRequest
-	96,  // 126: dialkv.kv.v1.Admin.Placement:input_type -> dialkv.kv.v1.PlacementRequest
-	132, // 127: dialkv.kv.v1.Admin.CheckLinks:input_type -> dialkv.kv.v1.CheckLinksRequest
-	85,  // 128: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
-	87,  // 129: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
-	91,  // 130: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
-	101, // 131: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
-	103, // 132: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
-	104, // 133: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
-	106, // 134: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
-	112, // 135: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
-	114, // 136: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
-	116, // 137: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
-	118, // 138: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
-	120, // 139: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
-	123, // 140: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
-	125, // 141: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
-	127, // 142: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
-	129, // 143: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
-	6,   // 144: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
-	20,  // 145: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
-	41,  // 146: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
-	29,  // 147: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	34,  // 148: dialkv.kv.v1.KV.Feed:output_type -> dialkv.kv.v1.FeedResponse
-	39,  // 149: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
-	10,  // 150: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
-	11,  // 151: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
-	8,   // 152: dialkv.kv.v1.KV.MissedWrites:output_type -> dialkv.kv.v1.MissedWritesResponse
-	6,   // 153: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
-	20,  // 154: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
-	29,  // 155: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	51,  // 156: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
-	53,  // 157: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
-	58,  // 158: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
-	60,  // 159: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
-	64,  // 160: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
-	62,  // 161: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
-	66,  // 162: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
-	68,  // 163: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
-	70,  // 164: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
-	72,  // 165: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
-	75,  // 166: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
-	81,  // 167: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
-	77,  // 168: dialkv.kv.v1.Admin.Inspect:output_type -> dialkv.kv.v1.InspectResponse
-	84,  // 169: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
-	95,  // 170: dialkv.kv.v1.Admin.CancelRemoval:output_type -> dialkv.kv.v1.CancelRemovalResponse
-	97,  // 171: dialkv.kv.v1.Admin.Placement:output_type -> dialkv.kv.v1.PlacementResponse
-	133, // 172: dialkv.kv.v1.Admin.CheckLinks:output_type -> dialkv.kv.v1.CheckLinksResponse
-	86,  // 173: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
-	88,  // 174: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
-	92,  // 175: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
-	102, // 176: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
-	104, // 177: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
-	105, // 178: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
-	107, // 179: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
-	113, // 180: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
-	115, // 181: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
-	117, // 182: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
-	119, // 183: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
-	121, // 184: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
-	124, // 185: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
-	126, // 186: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
-	128, // 187: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
-	130, // 188: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
-	144, // [144:189] is the sub-list for method output_type
-	99,  // [99:144] is the sub-list for method input_type
-	99,  // [99:99] is the sub-list for extension type_name
-	99,  // [99:99] is the sub-list for extension extendee
-	0,   // [0:99] is the sub-list for field type_name
+	46,  // 73: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	46,  // 74: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	5,   // 75: dialkv.kv.v1.MigrateResponse.phase:type_name -> dialkv.kv.v1.MigrateResponse.Phase
+	66,  // 76: dialkv.kv.v1.MigrateResponse.plan:type_name -> dialkv.kv.v1.MigrationPlan
+	46,  // 77: dialkv.kv.v1.MigrateResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	46,  // 78: dialkv.kv.v1.MigrationPlan.from:type_name -> dialkv.kv.v1.Keyspace
+	46,  // 79: dialkv.kv.v1.MigrationPlan.to:type_name -> dialkv.kv.v1.Keyspace
+	67,  // 80: dialkv.kv.v1.MigrationPlan.space:type_name -> dialkv.kv.v1.MigrationSpace
+	78,  // 81: dialkv.kv.v1.SetFaultsRequest.rules:type_name -> dialkv.kv.v1.LinkRule
+	78,  // 82: dialkv.kv.v1.FaultsResponse.rules:type_name -> dialkv.kv.v1.LinkRule
+	22,  // 83: dialkv.kv.v1.DumpResponse.items:type_name -> dialkv.kv.v1.Item
+	83,  // 84: dialkv.kv.v1.InspectResponse.log:type_name -> dialkv.kv.v1.InspectedEntry
+	84,  // 85: dialkv.kv.v1.InspectResponse.siblings:type_name -> dialkv.kv.v1.InspectedSibling
+	87,  // 86: dialkv.kv.v1.DigestResponse.keys:type_name -> dialkv.kv.v1.KeyDigest
+	95,  // 87: dialkv.kv.v1.Balancing.shortages:type_name -> dialkv.kv.v1.SpaceShortage
+	98,  // 88: dialkv.kv.v1.BalancePlanResponse.running:type_name -> dialkv.kv.v1.ReplicaMove
+	98,  // 89: dialkv.kv.v1.BalancePlanResponse.planned:type_name -> dialkv.kv.v1.ReplicaMove
+	103, // 90: dialkv.kv.v1.PlacementResponse.nodes:type_name -> dialkv.kv.v1.PlacedNode
+	104, // 91: dialkv.kv.v1.PlacementResponse.keyspaces:type_name -> dialkv.kv.v1.PlacedKeyspace
+	105, // 92: dialkv.kv.v1.PlacedKeyspace.groups:type_name -> dialkv.kv.v1.PlacedGroup
+	113, // 93: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
+	115, // 94: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
+	114, // 95: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
+	116, // 96: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
+	116, // 97: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
+	127, // 98: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	144, // 99: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	1,   // 100: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
+	136, // 101: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
+	1,   // 102: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
+	139, // 103: dialkv.kv.v1.CheckLinksResponse.broken:type_name -> dialkv.kv.v1.BrokenLink
+	140, // 104: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	6,   // 105: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
+	15,  // 106: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
+	41,  // 107: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
+	29,  // 108: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	31,  // 109: dialkv.kv.v1.KV.Feed:input_type -> dialkv.kv.v1.FeedRequest
+	38,  // 110: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
+	10,  // 111: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
+	10,  // 112: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
+	8,   // 113: dialkv.kv.v1.KV.MissedWrites:input_type -> dialkv.kv.v1.MissedWritesRequest
+	6,   // 114: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
+	15,  // 115: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
+	29,  // 116: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	52,  // 117: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
+	53,  // 118: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
+	58,  // 119: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
+	60,  // 120: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
+	68,  // 121: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
+	62,  // 122: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
+	64,  // 123: dialkv.kv.v1.Admin.Migrate:input_type -> dialkv.kv.v1.MigrateRequest
+	70,  // 124: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
+	72,  // 125: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
+	74,  // 126: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
+	76,  // 127: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
+	79,  // 128: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
+	85,  // 129: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
+	81,  // 130: dialkv.kv.v1.Admin.Inspect:input_type -> dialkv.kv.v1.InspectRequest
+	88,  // 131: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
+	99,  // 132: dialkv.kv.v1.Admin.CancelRemoval:input_type -> dialkv.kv.v1.CancelRemovalRequest
+	101, // 133: dialkv.kv.v1.Admin.Placement:input_type -> dialkv.kv.v1.PlacementRequest
+	137, // 134: dialkv.kv.v1.Admin.CheckLinks:input_type -> dialkv.kv.v1.CheckLinksRequest
+	90,  // 135: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
+	92,  // 136: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
+	96,  // 137: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
+	106, // 138: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
+	108, // 139: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
+	109, // 140: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
+	111, // 141: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
+	117, // 142: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
+	119, // 143: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
+	121, // 144: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
+	123, // 145: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
+	125, // 146: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
+	128, // 147: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
+	130, // 148: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
+	132, // 149: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
+	134, // 150: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
+	7,   // 151: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
+	21,  // 152: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
+	42,  // 153: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
+	30,  // 154: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	35,  // 155: dialkv.kv.v1.KV.Feed:output_type -> dialkv.kv.v1.FeedResponse
+	40,  // 156: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
+	11,  // 157: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
+	12,  // 158: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
+	9,   // 159: dialkv.kv.v1.KV.MissedWrites:output_type -> dialkv.kv.v1.MissedWritesResponse
+	7,   // 160: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
+	21,  // 161: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
+	30,  // 162: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	52,  // 163: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
+	54,  // 164: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
+	59,  // 165: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
+	61,  // 166: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
+	69,  // 167: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
+	63,  // 168: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
+	65,  // 169: dialkv.kv.v1.Admin.Migrate:output_type -> dialkv.kv.v1.MigrateResponse
+	71,  // 170: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
+	73,  // 171: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
+	75,  // 172: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
+	77,  // 173: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
+	80,  // 174: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
+	86,  // 175: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
+	82,  // 176: dialkv.kv.v1.Admin.Inspect:output_type -> dialkv.kv.v1.InspectResponse
+	89,  // 177: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
+	100, // 178: dialkv.kv.v1.Admin.CancelRemoval:output_type -> dialkv.kv.v1.CancelRemovalResponse
+	102, // 179: dialkv.kv.v1.Admin.Placement:output_type -> dialkv.kv.v1.PlacementResponse
+	138, // 180: dialkv.kv.v1.Admin.CheckLinks:output_type -> dialkv.kv.v1.CheckLinksResponse
+	91,  // 181: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
+	93,  // 182: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
+	97,  // 183: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
+	107, // 184: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
+	109, // 185: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
+	110, // 186: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
+	112, // 187: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
+	118, // 188: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
+	120, // 189: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
+	122, // 190: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
+	124, // 191: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
+	126, // 192: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
+	129, // 193: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
+	131, // 194: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
+	133, // 195: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
+	135, // 196: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
+	151, // [151:197] is the sub-list for method output_type
+	105, // [105:151] is the sub-list for method input_type
+	105, // [105:105] is the sub-list for extension type_name
+	105, // [105:105] is the sub-list for extension extendee
+	0,   // [0:105] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -11257,6 +11711,7 @@ func file_kv_v1_kv_proto_init() {
 	file_kv_v1_kv_proto_msgTypes[43].OneofWrappers = []any{}
 	file_kv_v1_kv_proto_msgTypes[50].OneofWrappers = []any{}
 	file_kv_v1_kv_proto_msgTypes[56].OneofWrappers = []any{}
+	file_kv_v1_kv_proto_msgTypes[61].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		TypeRegistry: registry.Types,
@@ -11264,8 +11719,8 @@ func file_kv_v1_kv_proto_init() {
 			FileRegistry:  registry.Files,
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
-			NumEnums:      5,
-			NumMessages:   135,
+			NumEnums:      6,
+			NumMessages:   139,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -736,6 +736,7 @@ const (
 	Admin_CreateKeyspace_FullMethodName  = "/dialkv.kv.v1.Admin/CreateKeyspace"
 	Admin_DeleteKeyspace_FullMethodName  = "/dialkv.kv.v1.Admin/DeleteKeyspace"
 	Admin_AlterKeyspace_FullMethodName   = "/dialkv.kv.v1.Admin/AlterKeyspace"
+	Admin_Migrate_FullMethodName         = "/dialkv.kv.v1.Admin/Migrate"
 	Admin_SetFaults_FullMethodName       = "/dialkv.kv.v1.Admin/SetFaults"
 	Admin_Faults_FullMethodName          = "/dialkv.kv.v1.Admin/Faults"
 	Admin_SlowDisk_FullMethodName        = "/dialkv.kv.v1.Admin/SlowDisk"
@@ -777,6 +778,10 @@ type AdminClient interface {
 	// AlterKeyspace changes how many replicas each group of a cp keyspace shall have;
 	// the groups' leaders then move members one at a time. It also sets the leader zone and the quota.
 	AlterKeyspace(ctx context.Context, in *AlterKeyspaceRequest, opts ...grpc.CallOption) (*AlterKeyspaceResponse, error)
+	// Migrate replaces a keyspace by a copy with another layout, and reports its progress at least once a second.
+	// Any node accepts it. Canceling the call aborts the migration. After Unknown the keyspace has either layout,
+	// and after any other error of the node it is unchanged. It needs cluster version 5.
+	Migrate(ctx context.Context, in *MigrateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[MigrateResponse], error)
 	// SetFaults replaces the node's whole table of link rules. Refused with Denied
 	// unless the node runs with --allow-faults.
 	SetFaults(ctx context.Context, in *SetFaultsRequest, opts ...grpc.CallOption) (*SetFaultsResponse, error)
@@ -901,6 +906,25 @@ func (c *adminClient) AlterKeyspace(ctx context.Context, in *AlterKeyspaceReques
 	}
 	return out, nil
 }
+
+func (c *adminClient) Migrate(ctx context.Context, in *MigrateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[MigrateResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[0], Admin_Migrate_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[MigrateRequest, MigrateResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_MigrateClient = grpc.ServerStreamingClient[MigrateResponse]
 
 func (c *adminClient) SetFaults(ctx context.Context, in *SetFaultsRequest, opts ...grpc.CallOption) (*SetFaultsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -1054,7 +1078,7 @@ func (c *adminClient) PauseBalancing(ctx context.Context, in *PauseBalancingRequ
 
 func (c *adminClient) SaveSnapshot(ctx context.Context, in *SaveSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SnapshotChunk], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[0], Admin_SaveSnapshot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[1], Admin_SaveSnapshot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1073,7 +1097,7 @@ type Admin_SaveSnapshotClient = grpc.ServerStreamingClient[SnapshotChunk]
 
 func (c *adminClient) RestoreSnapshot(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[SnapshotChunk, RestoreSnapshotResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[1], Admin_RestoreSnapshot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[2], Admin_RestoreSnapshot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1196,6 +1220,10 @@ type AdminServer interface {
 	// AlterKeyspace changes how many replicas each group of a cp keyspace shall have;
 	// the groups' leaders then move members one at a time. It also sets the leader zone and the quota.
 	AlterKeyspace(context.Context, *AlterKeyspaceRequest) (*AlterKeyspaceResponse, error)
+	// Migrate replaces a keyspace by a copy with another layout, and reports its progress at least once a second.
+	// Any node accepts it. Canceling the call aborts the migration. After Unknown the keyspace has either layout,
+	// and after any other error of the node it is unchanged. It needs cluster version 5.
+	Migrate(*MigrateRequest, grpc.ServerStreamingServer[MigrateResponse]) error
 	// SetFaults replaces the node's whole table of link rules. Refused with Denied
 	// unless the node runs with --allow-faults.
 	SetFaults(context.Context, *SetFaultsRequest) (*SetFaultsResponse, error)
@@ -1285,6 +1313,9 @@ func (UnimplementedAdminServer) DeleteKeyspace(context.Context, *DeleteKeyspaceR
 }
 func (UnimplementedAdminServer) AlterKeyspace(context.Context, *AlterKeyspaceRequest) (*AlterKeyspaceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AlterKeyspace not implemented")
+}
+func (UnimplementedAdminServer) Migrate(*MigrateRequest, grpc.ServerStreamingServer[MigrateResponse]) error {
+	return status.Error(codes.Unimplemented, "method Migrate not implemented")
 }
 func (UnimplementedAdminServer) SetFaults(context.Context, *SetFaultsRequest) (*SetFaultsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetFaults not implemented")
@@ -1477,6 +1508,17 @@ func _Admin_AlterKeyspace_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	return interceptor(ctx, in, info, handler)
 }
+
+func _Admin_Migrate_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(MigrateRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(AdminServer).Migrate(m, &grpc.GenericServerStream[MigrateRequest, MigrateResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_MigrateServer = grpc.ServerStreamingServer[MigrateResponse]
 
 func _Admin_SetFaults_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SetFaultsRequest)
@@ -2075,6 +2117,11 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Migrate",
+			Handler:       _Admin_Migrate_Handler,
+			ServerStreams: true,
+		},
 		{
 			StreamName:    "SaveSnapshot",
 			Handler:       _Admin_SaveSnapshot_Handler,

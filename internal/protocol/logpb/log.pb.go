@@ -27,6 +27,56 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Which writes a replica accepts.
+type Gate int32
+
+const (
+	Gate_GATE_OPEN      Gate = 0
+	Gate_GATE_READ_ONLY Gate = 1 // clients change no keys; TTLs and leases continue
+	Gate_GATE_PAUSED    Gate = 2 // only imports change keys
+)
+
+// Enum value maps for Gate.
+var (
+	Gate_name = map[int32]string{
+		0: "GATE_OPEN",
+		1: "GATE_READ_ONLY",
+		2: "GATE_PAUSED",
+	}
+	Gate_value = map[string]int32{
+		"GATE_OPEN":      0,
+		"GATE_READ_ONLY": 1,
+		"GATE_PAUSED":    2,
+	}
+)
+
+func (x Gate) Enum() *Gate {
+	p := new(Gate)
+	*p = x
+	return p
+}
+
+func (x Gate) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Gate) Descriptor() protoreflect.EnumDescriptor {
+	return file_log_v1_log_proto_enumTypes[0].Descriptor()
+}
+
+func (Gate) Type() protoreflect.EnumType {
+	return &file_log_v1_log_proto_enumTypes[0]
+}
+
+func (x Gate) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Gate.Descriptor instead.
+func (Gate) EnumDescriptor() ([]byte, []int) {
+	return file_log_v1_log_proto_rawDescGZIP(), []int{0}
+}
+
 type Command_Op int32
 
 const (
@@ -46,10 +96,12 @@ const (
 	Command_OP_SET_TTL       Command_Op = 17
 	Command_OP_REMOVE_TTL    Command_Op = 18
 	// What a leader proposes by itself.
-	Command_OP_EXPIRE  Command_Op = 11 // lease, if it was kept alive no more than renewals times
-	Command_OP_TRIM    Command_Op = 12 // drop the changes below expect_revision
-	Command_OP_RESTORE Command_Op = 13 // one piece of a snapshot that replaces the state
-	Command_OP_SETTLE  Command_Op = 15 // drop deps: all members of those groups hold them, or nobody does
+	Command_OP_EXPIRE   Command_Op = 11 // lease, if it was kept alive no more than renewals times
+	Command_OP_TRIM     Command_Op = 12 // drop the changes below expect_revision
+	Command_OP_RESTORE  Command_Op = 13 // one piece of a snapshot that replaces the state
+	Command_OP_SETTLE   Command_Op = 15 // drop deps: all members of those groups hold them, or nobody does
+	Command_OP_SET_GATE Command_Op = 19 // unless the gate is from a later revision of the catalog than expect_revision
+	Command_OP_IMPORT   Command_Op = 20 // alone in its entry
 )
 
 // Enum value maps for Command_Op.
@@ -74,6 +126,8 @@ var (
 		12: "OP_TRIM",
 		13: "OP_RESTORE",
 		15: "OP_SETTLE",
+		19: "OP_SET_GATE",
+		20: "OP_IMPORT",
 	}
 	Command_Op_value = map[string]int32{
 		"OP_UNSPECIFIED":   0,
@@ -95,6 +149,8 @@ var (
 		"OP_TRIM":          12,
 		"OP_RESTORE":       13,
 		"OP_SETTLE":        15,
+		"OP_SET_GATE":      19,
+		"OP_IMPORT":        20,
 	}
 )
 
@@ -109,11 +165,11 @@ func (x Command_Op) String() string {
 }
 
 func (Command_Op) Descriptor() protoreflect.EnumDescriptor {
-	return file_log_v1_log_proto_enumTypes[0].Descriptor()
+	return file_log_v1_log_proto_enumTypes[1].Descriptor()
 }
 
 func (Command_Op) Type() protoreflect.EnumType {
-	return &file_log_v1_log_proto_enumTypes[0]
+	return &file_log_v1_log_proto_enumTypes[1]
 }
 
 func (x Command_Op) Number() protoreflect.EnumNumber {
@@ -161,11 +217,11 @@ func (x Command_Condition) String() string {
 }
 
 func (Command_Condition) Descriptor() protoreflect.EnumDescriptor {
-	return file_log_v1_log_proto_enumTypes[1].Descriptor()
+	return file_log_v1_log_proto_enumTypes[2].Descriptor()
 }
 
 func (Command_Condition) Type() protoreflect.EnumType {
-	return &file_log_v1_log_proto_enumTypes[1]
+	return &file_log_v1_log_proto_enumTypes[2]
 }
 
 func (x Command_Condition) Number() protoreflect.EnumNumber {
@@ -222,11 +278,11 @@ func (x Compare_Target) String() string {
 }
 
 func (Compare_Target) Descriptor() protoreflect.EnumDescriptor {
-	return file_log_v1_log_proto_enumTypes[2].Descriptor()
+	return file_log_v1_log_proto_enumTypes[3].Descriptor()
 }
 
 func (Compare_Target) Type() protoreflect.EnumType {
-	return &file_log_v1_log_proto_enumTypes[2]
+	return &file_log_v1_log_proto_enumTypes[3]
 }
 
 func (x Compare_Target) Number() protoreflect.EnumNumber {
@@ -235,7 +291,7 @@ func (x Compare_Target) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Compare_Target.Descriptor instead.
 func (Compare_Target) EnumDescriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{3, 0}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{5, 0}
 }
 
 type Compare_Relation int32
@@ -277,11 +333,11 @@ func (x Compare_Relation) String() string {
 }
 
 func (Compare_Relation) Descriptor() protoreflect.EnumDescriptor {
-	return file_log_v1_log_proto_enumTypes[3].Descriptor()
+	return file_log_v1_log_proto_enumTypes[4].Descriptor()
 }
 
 func (Compare_Relation) Type() protoreflect.EnumType {
-	return &file_log_v1_log_proto_enumTypes[3]
+	return &file_log_v1_log_proto_enumTypes[4]
 }
 
 func (x Compare_Relation) Number() protoreflect.EnumNumber {
@@ -290,7 +346,7 @@ func (x Compare_Relation) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Compare_Relation.Descriptor instead.
 func (Compare_Relation) EnumDescriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{3, 1}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{5, 1}
 }
 
 type CatalogNode_State int32
@@ -329,11 +385,11 @@ func (x CatalogNode_State) String() string {
 }
 
 func (CatalogNode_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_log_v1_log_proto_enumTypes[4].Descriptor()
+	return file_log_v1_log_proto_enumTypes[5].Descriptor()
 }
 
 func (CatalogNode_State) Type() protoreflect.EnumType {
-	return &file_log_v1_log_proto_enumTypes[4]
+	return &file_log_v1_log_proto_enumTypes[5]
 }
 
 func (x CatalogNode_State) Number() protoreflect.EnumNumber {
@@ -342,7 +398,7 @@ func (x CatalogNode_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CatalogNode_State.Descriptor instead.
 func (CatalogNode_State) EnumDescriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{48, 0}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{50, 0}
 }
 
 // A cp log entry: the commands of one batch, applied in order.
@@ -450,6 +506,8 @@ type Command struct {
 	KeepTtl        bool                   `protobuf:"varint,20,opt,name=keep_ttl,json=keepTtl,proto3" json:"keep_ttl,omitempty"`          // an existing key keeps its lease; ttl_ms is for a new key
 	Grant          bool                   `protobuf:"varint,21,opt,name=grant,proto3" json:"grant,omitempty"`                             // of a put: the lease for ttl_ms outlives its keys, like one of OP_GRANT
 	ManyGroups     bool                   `protobuf:"varint,22,opt,name=many_groups,json=manyGroups,proto3" json:"many_groups,omitempty"` // only the size of the state's deps is limited, not their number of groups
+	Gate           Gate                   `protobuf:"varint,23,opt,name=gate,proto3,enum=dialkv.log.v1.Gate" json:"gate,omitempty"`
+	Import         *Import                `protobuf:"bytes,24,opt,name=import,proto3" json:"import,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -638,6 +696,167 @@ func (x *Command) GetManyGroups() bool {
 	return false
 }
 
+func (x *Command) GetGate() Gate {
+	if x != nil {
+		return x.Gate
+	}
+	return Gate_GATE_OPEN
+}
+
+func (x *Command) GetImport() *Import {
+	if x != nil {
+		return x.Import
+	}
+	return nil
+}
+
+// A batch of keys that a migration copies into a group.
+type Import struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // from 1, without a gap; a repeated number does nothing
+	Keys          []*KeyCopy             `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Import) Reset() {
+	*x = Import{}
+	mi := &file_log_v1_log_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Import) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Import) ProtoMessage() {}
+
+func (x *Import) ProtoReflect() protoreflect.Message {
+	mi := &file_log_v1_log_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Import.ProtoReflect.Descriptor instead.
+func (*Import) Descriptor() ([]byte, []int) {
+	return file_log_v1_log_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Import) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Import) GetKeys() []*KeyCopy {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// The complete state of a key. It has no values if the key is absent.
+type KeyCopy struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Key    string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Values []*Sibling             `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`             // in dot order, without dots; a counter has its sum in decimal
+	TtlMs  int64                  `protobuf:"varint,3,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"` // the remaining time, unless the values have deadlines
+	// As in Record. The importing group assigns them if they are 0.
+	CreateRevision uint64 `protobuf:"varint,4,opt,name=create_revision,json=createRevision,proto3" json:"create_revision,omitempty"`
+	ModifyRevision uint64 `protobuf:"varint,5,opt,name=modify_revision,json=modifyRevision,proto3" json:"modify_revision,omitempty"`
+	Version        uint64 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`
+	Continued      bool   `protobuf:"varint,7,opt,name=continued,proto3" json:"continued,omitempty"` // the values follow those of the previous KeyCopy, because one message cannot hold all
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *KeyCopy) Reset() {
+	*x = KeyCopy{}
+	mi := &file_log_v1_log_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyCopy) ProtoMessage() {}
+
+func (x *KeyCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_log_v1_log_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyCopy.ProtoReflect.Descriptor instead.
+func (*KeyCopy) Descriptor() ([]byte, []int) {
+	return file_log_v1_log_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *KeyCopy) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *KeyCopy) GetValues() []*Sibling {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *KeyCopy) GetTtlMs() int64 {
+	if x != nil {
+		return x.TtlMs
+	}
+	return 0
+}
+
+func (x *KeyCopy) GetCreateRevision() uint64 {
+	if x != nil {
+		return x.CreateRevision
+	}
+	return 0
+}
+
+func (x *KeyCopy) GetModifyRevision() uint64 {
+	if x != nil {
+		return x.ModifyRevision
+	}
+	return 0
+}
+
+func (x *KeyCopy) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *KeyCopy) GetContinued() bool {
+	if x != nil {
+		return x.Continued
+	}
+	return false
+}
+
 type Txn struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	If            []*Compare             `protobuf:"bytes,1,rep,name=if,proto3" json:"if,omitempty"`
@@ -649,7 +868,7 @@ type Txn struct {
 
 func (x *Txn) Reset() {
 	*x = Txn{}
-	mi := &file_log_v1_log_proto_msgTypes[2]
+	mi := &file_log_v1_log_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -661,7 +880,7 @@ func (x *Txn) String() string {
 func (*Txn) ProtoMessage() {}
 
 func (x *Txn) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[2]
+	mi := &file_log_v1_log_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -674,7 +893,7 @@ func (x *Txn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Txn.ProtoReflect.Descriptor instead.
 func (*Txn) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{2}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Txn) GetIf() []*Compare {
@@ -711,7 +930,7 @@ type Compare struct {
 
 func (x *Compare) Reset() {
 	*x = Compare{}
-	mi := &file_log_v1_log_proto_msgTypes[3]
+	mi := &file_log_v1_log_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -723,7 +942,7 @@ func (x *Compare) String() string {
 func (*Compare) ProtoMessage() {}
 
 func (x *Compare) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[3]
+	mi := &file_log_v1_log_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -736,7 +955,7 @@ func (x *Compare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compare.ProtoReflect.Descriptor instead.
 func (*Compare) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{3}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Compare) GetKey() string {
@@ -789,7 +1008,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_log_v1_log_proto_msgTypes[4]
+	mi := &file_log_v1_log_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -801,7 +1020,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[4]
+	mi := &file_log_v1_log_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -814,7 +1033,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{4}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Step) GetOp() Command_Op {
@@ -882,7 +1101,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_log_v1_log_proto_msgTypes[5]
+	mi := &file_log_v1_log_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -894,7 +1113,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[5]
+	mi := &file_log_v1_log_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -907,7 +1126,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{5}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Restore) GetId() uint64 {
@@ -955,7 +1174,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_log_v1_log_proto_msgTypes[6]
+	mi := &file_log_v1_log_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -967,7 +1186,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[6]
+	mi := &file_log_v1_log_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -980,7 +1199,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{6}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Pair) GetKey() []byte {
@@ -1011,7 +1230,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_log_v1_log_proto_msgTypes[7]
+	mi := &file_log_v1_log_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1023,7 +1242,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[7]
+	mi := &file_log_v1_log_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1036,7 +1255,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{7}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Record) GetValue() []byte {
@@ -1086,7 +1305,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_log_v1_log_proto_msgTypes[8]
+	mi := &file_log_v1_log_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1098,7 +1317,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[8]
+	mi := &file_log_v1_log_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1111,7 +1330,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{8}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Change) GetEvents() []*ChangeEvent {
@@ -1151,7 +1370,7 @@ type ChangeEvent struct {
 
 func (x *ChangeEvent) Reset() {
 	*x = ChangeEvent{}
-	mi := &file_log_v1_log_proto_msgTypes[9]
+	mi := &file_log_v1_log_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1163,7 +1382,7 @@ func (x *ChangeEvent) String() string {
 func (*ChangeEvent) ProtoMessage() {}
 
 func (x *ChangeEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[9]
+	mi := &file_log_v1_log_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1176,7 +1395,7 @@ func (x *ChangeEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeEvent.ProtoReflect.Descriptor instead.
 func (*ChangeEvent) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{9}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ChangeEvent) GetKey() string {
@@ -1251,7 +1470,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_log_v1_log_proto_msgTypes[10]
+	mi := &file_log_v1_log_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1263,7 +1482,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[10]
+	mi := &file_log_v1_log_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1276,7 +1495,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{10}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Lease) GetId() uint64 {
@@ -1353,13 +1572,16 @@ type State struct {
 	// If a forcing began this epoch, it skipped the revisions between these two, which lost members may have used.
 	ForcedFrom    uint64 `protobuf:"varint,20,opt,name=forced_from,json=forcedFrom,proto3" json:"forced_from,omitempty"`
 	ForcedTo      uint64 `protobuf:"varint,21,opt,name=forced_to,json=forcedTo,proto3" json:"forced_to,omitempty"`
+	Gate          Gate   `protobuf:"varint,22,opt,name=gate,proto3,enum=dialkv.log.v1.Gate" json:"gate,omitempty"`
+	GateRevision  uint64 `protobuf:"varint,23,opt,name=gate_revision,json=gateRevision,proto3" json:"gate_revision,omitempty"` // of the catalog
+	Imports       uint64 `protobuf:"varint,24,opt,name=imports,proto3" json:"imports,omitempty"`                               // the number of the last one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_log_v1_log_proto_msgTypes[11]
+	mi := &file_log_v1_log_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1371,7 +1593,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[11]
+	mi := &file_log_v1_log_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1384,7 +1606,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{11}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *State) GetVersion() uint32 {
@@ -1534,6 +1756,27 @@ func (x *State) GetForcedTo() uint64 {
 	return 0
 }
 
+func (x *State) GetGate() Gate {
+	if x != nil {
+		return x.Gate
+	}
+	return Gate_GATE_OPEN
+}
+
+func (x *State) GetGateRevision() uint64 {
+	if x != nil {
+		return x.GateRevision
+	}
+	return 0
+}
+
+func (x *State) GetImports() uint64 {
+	if x != nil {
+		return x.Imports
+	}
+	return 0
+}
+
 // An exactly-once session (Ongaro, "Consensus", 6.3). Its answers are kept beside it,
 // each under the session's id and its own number.
 type Session struct {
@@ -1548,7 +1791,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_log_v1_log_proto_msgTypes[12]
+	mi := &file_log_v1_log_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1560,7 +1803,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[12]
+	mi := &file_log_v1_log_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1573,7 +1816,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{12}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Session) GetId() uint64 {
@@ -1628,7 +1871,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_log_v1_log_proto_msgTypes[13]
+	mi := &file_log_v1_log_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1640,7 +1883,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[13]
+	mi := &file_log_v1_log_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1653,7 +1896,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{13}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Answer) GetNumber() uint64 {
@@ -1771,7 +2014,7 @@ type Answers struct {
 
 func (x *Answers) Reset() {
 	*x = Answers{}
-	mi := &file_log_v1_log_proto_msgTypes[14]
+	mi := &file_log_v1_log_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +2026,7 @@ func (x *Answers) String() string {
 func (*Answers) ProtoMessage() {}
 
 func (x *Answers) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[14]
+	mi := &file_log_v1_log_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +2039,7 @@ func (x *Answers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answers.ProtoReflect.Descriptor instead.
 func (*Answers) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{14}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Answers) GetAnswers() []*Answer {
@@ -1820,7 +2063,7 @@ type StepAnswer struct {
 
 func (x *StepAnswer) Reset() {
 	*x = StepAnswer{}
-	mi := &file_log_v1_log_proto_msgTypes[15]
+	mi := &file_log_v1_log_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1832,7 +2075,7 @@ func (x *StepAnswer) String() string {
 func (*StepAnswer) ProtoMessage() {}
 
 func (x *StepAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[15]
+	mi := &file_log_v1_log_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1845,7 +2088,7 @@ func (x *StepAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepAnswer.ProtoReflect.Descriptor instead.
 func (*StepAnswer) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{15}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *StepAnswer) GetFound() bool {
@@ -1908,7 +2151,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_log_v1_log_proto_msgTypes[16]
+	mi := &file_log_v1_log_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1920,7 +2163,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[16]
+	mi := &file_log_v1_log_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1933,7 +2176,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{16}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -2009,7 +2252,7 @@ type CPRequest struct {
 
 func (x *CPRequest) Reset() {
 	*x = CPRequest{}
-	mi := &file_log_v1_log_proto_msgTypes[17]
+	mi := &file_log_v1_log_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2021,7 +2264,7 @@ func (x *CPRequest) String() string {
 func (*CPRequest) ProtoMessage() {}
 
 func (x *CPRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[17]
+	mi := &file_log_v1_log_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2034,7 +2277,7 @@ func (x *CPRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CPRequest.ProtoReflect.Descriptor instead.
 func (*CPRequest) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{17}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CPRequest) GetKind() isCPRequest_Kind {
@@ -2121,7 +2364,7 @@ type CPResponse struct {
 
 func (x *CPResponse) Reset() {
 	*x = CPResponse{}
-	mi := &file_log_v1_log_proto_msgTypes[18]
+	mi := &file_log_v1_log_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2376,7 @@ func (x *CPResponse) String() string {
 func (*CPResponse) ProtoMessage() {}
 
 func (x *CPResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[18]
+	mi := &file_log_v1_log_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2389,7 @@ func (x *CPResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CPResponse.ProtoReflect.Descriptor instead.
 func (*CPResponse) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{18}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CPResponse) GetKind() isCPResponse_Kind {
@@ -2214,7 +2457,7 @@ type TermRequest struct {
 
 func (x *TermRequest) Reset() {
 	*x = TermRequest{}
-	mi := &file_log_v1_log_proto_msgTypes[19]
+	mi := &file_log_v1_log_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2226,7 +2469,7 @@ func (x *TermRequest) String() string {
 func (*TermRequest) ProtoMessage() {}
 
 func (x *TermRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[19]
+	mi := &file_log_v1_log_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2239,7 +2482,7 @@ func (x *TermRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TermRequest.ProtoReflect.Descriptor instead.
 func (*TermRequest) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{19}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TermRequest) GetRound() uint64 {
@@ -2259,7 +2502,7 @@ type TermResponse struct {
 
 func (x *TermResponse) Reset() {
 	*x = TermResponse{}
-	mi := &file_log_v1_log_proto_msgTypes[20]
+	mi := &file_log_v1_log_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2271,7 +2514,7 @@ func (x *TermResponse) String() string {
 func (*TermResponse) ProtoMessage() {}
 
 func (x *TermResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[20]
+	mi := &file_log_v1_log_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2284,7 +2527,7 @@ func (x *TermResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TermResponse.ProtoReflect.Descriptor instead.
 func (*TermResponse) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{20}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TermResponse) GetRound() uint64 {
@@ -2309,7 +2552,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_log_v1_log_proto_msgTypes[21]
+	mi := &file_log_v1_log_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2564,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[21]
+	mi := &file_log_v1_log_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2334,7 +2577,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{21}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{23}
 }
 
 type ReadIndexResponse struct {
@@ -2347,7 +2590,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_log_v1_log_proto_msgTypes[22]
+	mi := &file_log_v1_log_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2359,7 +2602,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[22]
+	mi := &file_log_v1_log_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2372,7 +2615,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{22}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -2402,7 +2645,7 @@ type AppliedRequest struct {
 
 func (x *AppliedRequest) Reset() {
 	*x = AppliedRequest{}
-	mi := &file_log_v1_log_proto_msgTypes[23]
+	mi := &file_log_v1_log_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2657,7 @@ func (x *AppliedRequest) String() string {
 func (*AppliedRequest) ProtoMessage() {}
 
 func (x *AppliedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[23]
+	mi := &file_log_v1_log_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2670,7 @@ func (x *AppliedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppliedRequest.ProtoReflect.Descriptor instead.
 func (*AppliedRequest) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{23}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AppliedRequest) GetIndex() uint64 {
@@ -2462,7 +2705,7 @@ type AppliedResponse struct {
 
 func (x *AppliedResponse) Reset() {
 	*x = AppliedResponse{}
-	mi := &file_log_v1_log_proto_msgTypes[24]
+	mi := &file_log_v1_log_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2474,7 +2717,7 @@ func (x *AppliedResponse) String() string {
 func (*AppliedResponse) ProtoMessage() {}
 
 func (x *AppliedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[24]
+	mi := &file_log_v1_log_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2487,7 +2730,7 @@ func (x *AppliedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppliedResponse.ProtoReflect.Descriptor instead.
 func (*AppliedResponse) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{24}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AppliedResponse) GetIndex() uint64 {
@@ -2544,7 +2787,7 @@ type Write struct {
 
 func (x *Write) Reset() {
 	*x = Write{}
-	mi := &file_log_v1_log_proto_msgTypes[25]
+	mi := &file_log_v1_log_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2556,7 +2799,7 @@ func (x *Write) String() string {
 func (*Write) ProtoMessage() {}
 
 func (x *Write) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[25]
+	mi := &file_log_v1_log_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2569,7 +2812,7 @@ func (x *Write) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Write.ProtoReflect.Descriptor instead.
 func (*Write) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{25}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Write) GetActor() uint64 {
@@ -2710,7 +2953,7 @@ type Fold struct {
 
 func (x *Fold) Reset() {
 	*x = Fold{}
-	mi := &file_log_v1_log_proto_msgTypes[26]
+	mi := &file_log_v1_log_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2722,7 +2965,7 @@ func (x *Fold) String() string {
 func (*Fold) ProtoMessage() {}
 
 func (x *Fold) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[26]
+	mi := &file_log_v1_log_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2735,7 +2978,7 @@ func (x *Fold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fold.ProtoReflect.Descriptor instead.
 func (*Fold) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{26}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Fold) GetDots() []*Dot {
@@ -2769,7 +3012,7 @@ type Dot struct {
 
 func (x *Dot) Reset() {
 	*x = Dot{}
-	mi := &file_log_v1_log_proto_msgTypes[27]
+	mi := &file_log_v1_log_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2781,7 +3024,7 @@ func (x *Dot) String() string {
 func (*Dot) ProtoMessage() {}
 
 func (x *Dot) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[27]
+	mi := &file_log_v1_log_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2794,7 +3037,7 @@ func (x *Dot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dot.ProtoReflect.Descriptor instead.
 func (*Dot) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{27}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Dot) GetActor() uint64 {
@@ -2823,7 +3066,7 @@ type Executed struct {
 
 func (x *Executed) Reset() {
 	*x = Executed{}
-	mi := &file_log_v1_log_proto_msgTypes[28]
+	mi := &file_log_v1_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2835,7 +3078,7 @@ func (x *Executed) String() string {
 func (*Executed) ProtoMessage() {}
 
 func (x *Executed) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[28]
+	mi := &file_log_v1_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2848,7 +3091,7 @@ func (x *Executed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executed.ProtoReflect.Descriptor instead.
 func (*Executed) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{28}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Executed) GetDot() *Dot {
@@ -2882,7 +3125,7 @@ type Siblings struct {
 
 func (x *Siblings) Reset() {
 	*x = Siblings{}
-	mi := &file_log_v1_log_proto_msgTypes[29]
+	mi := &file_log_v1_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +3137,7 @@ func (x *Siblings) String() string {
 func (*Siblings) ProtoMessage() {}
 
 func (x *Siblings) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[29]
+	mi := &file_log_v1_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +3150,7 @@ func (x *Siblings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Siblings.ProtoReflect.Descriptor instead.
 func (*Siblings) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{29}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Siblings) GetSiblings() []*Sibling {
@@ -2932,7 +3175,7 @@ type Sibling struct {
 
 func (x *Sibling) Reset() {
 	*x = Sibling{}
-	mi := &file_log_v1_log_proto_msgTypes[30]
+	mi := &file_log_v1_log_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2944,7 +3187,7 @@ func (x *Sibling) String() string {
 func (*Sibling) ProtoMessage() {}
 
 func (x *Sibling) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[30]
+	mi := &file_log_v1_log_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2957,7 +3200,7 @@ func (x *Sibling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sibling.ProtoReflect.Descriptor instead.
 func (*Sibling) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{30}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Sibling) GetActor() uint64 {
@@ -3024,7 +3267,7 @@ type Sum struct {
 
 func (x *Sum) Reset() {
 	*x = Sum{}
-	mi := &file_log_v1_log_proto_msgTypes[31]
+	mi := &file_log_v1_log_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +3279,7 @@ func (x *Sum) String() string {
 func (*Sum) ProtoMessage() {}
 
 func (x *Sum) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[31]
+	mi := &file_log_v1_log_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +3292,7 @@ func (x *Sum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sum.ProtoReflect.Descriptor instead.
 func (*Sum) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{31}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Sum) GetTotal() int64 {
@@ -3114,7 +3357,7 @@ type Vector struct {
 
 func (x *Vector) Reset() {
 	*x = Vector{}
-	mi := &file_log_v1_log_proto_msgTypes[32]
+	mi := &file_log_v1_log_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3126,7 +3369,7 @@ func (x *Vector) String() string {
 func (*Vector) ProtoMessage() {}
 
 func (x *Vector) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[32]
+	mi := &file_log_v1_log_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3139,7 +3382,7 @@ func (x *Vector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vector.ProtoReflect.Descriptor instead.
 func (*Vector) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{32}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Vector) GetActors() []uint64 {
@@ -3214,7 +3457,7 @@ type Closure struct {
 
 func (x *Closure) Reset() {
 	*x = Closure{}
-	mi := &file_log_v1_log_proto_msgTypes[33]
+	mi := &file_log_v1_log_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3226,7 +3469,7 @@ func (x *Closure) String() string {
 func (*Closure) ProtoMessage() {}
 
 func (x *Closure) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[33]
+	mi := &file_log_v1_log_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3239,7 +3482,7 @@ func (x *Closure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Closure.ProtoReflect.Descriptor instead.
 func (*Closure) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{33}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Closure) GetActors() []uint64 {
@@ -3292,7 +3535,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_log_v1_log_proto_msgTypes[34]
+	mi := &file_log_v1_log_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3304,7 +3547,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[34]
+	mi := &file_log_v1_log_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3317,7 +3560,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{34}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Placement) GetEpoch() uint64 {
@@ -3368,7 +3611,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_log_v1_log_proto_msgTypes[35]
+	mi := &file_log_v1_log_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3380,7 +3623,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[35]
+	mi := &file_log_v1_log_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3393,7 +3636,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{35}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Held) GetVector() *Vector {
@@ -3442,7 +3685,7 @@ type Frame struct {
 
 func (x *Frame) Reset() {
 	*x = Frame{}
-	mi := &file_log_v1_log_proto_msgTypes[36]
+	mi := &file_log_v1_log_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3454,7 +3697,7 @@ func (x *Frame) String() string {
 func (*Frame) ProtoMessage() {}
 
 func (x *Frame) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[36]
+	mi := &file_log_v1_log_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3467,7 +3710,7 @@ func (x *Frame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frame.ProtoReflect.Descriptor instead.
 func (*Frame) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{36}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Frame) GetKind() isFrame_Kind {
@@ -3558,7 +3801,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_log_v1_log_proto_msgTypes[37]
+	mi := &file_log_v1_log_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3570,7 +3813,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[37]
+	mi := &file_log_v1_log_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3583,7 +3826,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{37}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Hello) GetVersion() uint32 {
@@ -3658,7 +3901,7 @@ type Entries struct {
 
 func (x *Entries) Reset() {
 	*x = Entries{}
-	mi := &file_log_v1_log_proto_msgTypes[38]
+	mi := &file_log_v1_log_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3670,7 +3913,7 @@ func (x *Entries) String() string {
 func (*Entries) ProtoMessage() {}
 
 func (x *Entries) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[38]
+	mi := &file_log_v1_log_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3683,7 +3926,7 @@ func (x *Entries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entries.ProtoReflect.Descriptor instead.
 func (*Entries) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{38}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Entries) GetWrites() [][]byte {
@@ -3754,7 +3997,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_log_v1_log_proto_msgTypes[39]
+	mi := &file_log_v1_log_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3766,7 +4009,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[39]
+	mi := &file_log_v1_log_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3779,7 +4022,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{39}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Ack) GetDurable() *Vector {
@@ -3826,7 +4069,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_log_v1_log_proto_msgTypes[40]
+	mi := &file_log_v1_log_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3838,7 +4081,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[40]
+	mi := &file_log_v1_log_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3851,7 +4094,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{40}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Snapshot) GetVector() *Vector {
@@ -3909,7 +4152,7 @@ type SnapshotRow struct {
 
 func (x *SnapshotRow) Reset() {
 	*x = SnapshotRow{}
-	mi := &file_log_v1_log_proto_msgTypes[41]
+	mi := &file_log_v1_log_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3921,7 +4164,7 @@ func (x *SnapshotRow) String() string {
 func (*SnapshotRow) ProtoMessage() {}
 
 func (x *SnapshotRow) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[41]
+	mi := &file_log_v1_log_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3934,7 +4177,7 @@ func (x *SnapshotRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRow.ProtoReflect.Descriptor instead.
 func (*SnapshotRow) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{41}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SnapshotRow) GetKey() string {
@@ -3979,7 +4222,7 @@ type APRequest struct {
 
 func (x *APRequest) Reset() {
 	*x = APRequest{}
-	mi := &file_log_v1_log_proto_msgTypes[42]
+	mi := &file_log_v1_log_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3991,7 +4234,7 @@ func (x *APRequest) String() string {
 func (*APRequest) ProtoMessage() {}
 
 func (x *APRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[42]
+	mi := &file_log_v1_log_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4004,7 +4247,7 @@ func (x *APRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APRequest.ProtoReflect.Descriptor instead.
 func (*APRequest) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{42}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *APRequest) GetKind() isAPRequest_Kind {
@@ -4061,7 +4304,7 @@ type APResponse struct {
 
 func (x *APResponse) Reset() {
 	*x = APResponse{}
-	mi := &file_log_v1_log_proto_msgTypes[43]
+	mi := &file_log_v1_log_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4073,7 +4316,7 @@ func (x *APResponse) String() string {
 func (*APResponse) ProtoMessage() {}
 
 func (x *APResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[43]
+	mi := &file_log_v1_log_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4086,7 +4329,7 @@ func (x *APResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APResponse.ProtoReflect.Descriptor instead.
 func (*APResponse) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{43}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *APResponse) GetKind() isAPResponse_Kind {
@@ -4139,7 +4382,7 @@ type APReportRequest struct {
 
 func (x *APReportRequest) Reset() {
 	*x = APReportRequest{}
-	mi := &file_log_v1_log_proto_msgTypes[44]
+	mi := &file_log_v1_log_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4151,7 +4394,7 @@ func (x *APReportRequest) String() string {
 func (*APReportRequest) ProtoMessage() {}
 
 func (x *APReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[44]
+	mi := &file_log_v1_log_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4164,7 +4407,7 @@ func (x *APReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APReportRequest.ProtoReflect.Descriptor instead.
 func (*APReportRequest) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{44}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{46}
 }
 
 type APReportResponse struct {
@@ -4181,7 +4424,7 @@ type APReportResponse struct {
 
 func (x *APReportResponse) Reset() {
 	*x = APReportResponse{}
-	mi := &file_log_v1_log_proto_msgTypes[45]
+	mi := &file_log_v1_log_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4193,7 +4436,7 @@ func (x *APReportResponse) String() string {
 func (*APReportResponse) ProtoMessage() {}
 
 func (x *APReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[45]
+	mi := &file_log_v1_log_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4206,7 +4449,7 @@ func (x *APReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APReportResponse.ProtoReflect.Descriptor instead.
 func (*APReportResponse) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{45}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *APReportResponse) GetEpoch() uint64 {
@@ -4261,7 +4504,7 @@ type APGetRequest struct {
 
 func (x *APGetRequest) Reset() {
 	*x = APGetRequest{}
-	mi := &file_log_v1_log_proto_msgTypes[46]
+	mi := &file_log_v1_log_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4273,7 +4516,7 @@ func (x *APGetRequest) String() string {
 func (*APGetRequest) ProtoMessage() {}
 
 func (x *APGetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[46]
+	mi := &file_log_v1_log_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4286,7 +4529,7 @@ func (x *APGetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APGetRequest.ProtoReflect.Descriptor instead.
 func (*APGetRequest) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{46}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *APGetRequest) GetKey() string {
@@ -4314,7 +4557,7 @@ type APGetResponse struct {
 
 func (x *APGetResponse) Reset() {
 	*x = APGetResponse{}
-	mi := &file_log_v1_log_proto_msgTypes[47]
+	mi := &file_log_v1_log_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4326,7 +4569,7 @@ func (x *APGetResponse) String() string {
 func (*APGetResponse) ProtoMessage() {}
 
 func (x *APGetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[47]
+	mi := &file_log_v1_log_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4339,7 +4582,7 @@ func (x *APGetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APGetResponse.ProtoReflect.Descriptor instead.
 func (*APGetResponse) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{47}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *APGetResponse) GetVector() *Vector {
@@ -4379,7 +4622,7 @@ type CatalogNode struct {
 
 func (x *CatalogNode) Reset() {
 	*x = CatalogNode{}
-	mi := &file_log_v1_log_proto_msgTypes[48]
+	mi := &file_log_v1_log_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4391,7 +4634,7 @@ func (x *CatalogNode) String() string {
 func (*CatalogNode) ProtoMessage() {}
 
 func (x *CatalogNode) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[48]
+	mi := &file_log_v1_log_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4404,7 +4647,7 @@ func (x *CatalogNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogNode.ProtoReflect.Descriptor instead.
 func (*CatalogNode) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{48}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CatalogNode) GetName() string {
@@ -4471,13 +4714,19 @@ type CatalogKeyspace struct {
 	FirstRevision uint64                 `protobuf:"varint,10,opt,name=first_revision,json=firstRevision,proto3" json:"first_revision,omitempty"` // cp: of each group while it is empty
 	LeaderZone    string                 `protobuf:"bytes,11,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`           // cp
 	QuotaBytes    uint64                 `protobuf:"varint,12,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`
+	ReadOnly      bool                   `protobuf:"varint,13,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	OriginId      uint64                 `protobuf:"varint,14,opt,name=origin_id,json=originId,proto3" json:"origin_id,omitempty"` // its ID before the first migration, or 0
+	// Only in the staging keyspace of a migration.
+	SourceId      uint64 `protobuf:"varint,15,opt,name=source_id,json=sourceId,proto3" json:"source_id,omitempty"`
+	Coordinator   string `protobuf:"bytes,16,opt,name=coordinator,proto3" json:"coordinator,omitempty"`
+	SourcePaused  bool   `protobuf:"varint,17,opt,name=source_paused,json=sourcePaused,proto3" json:"source_paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CatalogKeyspace) Reset() {
 	*x = CatalogKeyspace{}
-	mi := &file_log_v1_log_proto_msgTypes[49]
+	mi := &file_log_v1_log_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4489,7 +4738,7 @@ func (x *CatalogKeyspace) String() string {
 func (*CatalogKeyspace) ProtoMessage() {}
 
 func (x *CatalogKeyspace) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[49]
+	mi := &file_log_v1_log_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4502,7 +4751,7 @@ func (x *CatalogKeyspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogKeyspace.ProtoReflect.Descriptor instead.
 func (*CatalogKeyspace) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{49}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CatalogKeyspace) GetId() uint64 {
@@ -4589,6 +4838,41 @@ func (x *CatalogKeyspace) GetQuotaBytes() uint64 {
 	return 0
 }
 
+func (x *CatalogKeyspace) GetReadOnly() bool {
+	if x != nil {
+		return x.ReadOnly
+	}
+	return false
+}
+
+func (x *CatalogKeyspace) GetOriginId() uint64 {
+	if x != nil {
+		return x.OriginId
+	}
+	return 0
+}
+
+func (x *CatalogKeyspace) GetSourceId() uint64 {
+	if x != nil {
+		return x.SourceId
+	}
+	return 0
+}
+
+func (x *CatalogKeyspace) GetCoordinator() string {
+	if x != nil {
+		return x.Coordinator
+	}
+	return ""
+}
+
+func (x *CatalogKeyspace) GetSourcePaused() bool {
+	if x != nil {
+		return x.SourcePaused
+	}
+	return false
+}
+
 type CatalogGroup struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Members []string               `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"` // every node that may have a replica, those that come and go included
@@ -4605,7 +4889,7 @@ type CatalogGroup struct {
 
 func (x *CatalogGroup) Reset() {
 	*x = CatalogGroup{}
-	mi := &file_log_v1_log_proto_msgTypes[50]
+	mi := &file_log_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4617,7 +4901,7 @@ func (x *CatalogGroup) String() string {
 func (*CatalogGroup) ProtoMessage() {}
 
 func (x *CatalogGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[50]
+	mi := &file_log_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4630,7 +4914,7 @@ func (x *CatalogGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogGroup.ProtoReflect.Descriptor instead.
 func (*CatalogGroup) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{50}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CatalogGroup) GetMembers() []string {
@@ -4687,7 +4971,7 @@ type CatalogUser struct {
 
 func (x *CatalogUser) Reset() {
 	*x = CatalogUser{}
-	mi := &file_log_v1_log_proto_msgTypes[51]
+	mi := &file_log_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4699,7 +4983,7 @@ func (x *CatalogUser) String() string {
 func (*CatalogUser) ProtoMessage() {}
 
 func (x *CatalogUser) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[51]
+	mi := &file_log_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4712,7 +4996,7 @@ func (x *CatalogUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogUser.ProtoReflect.Descriptor instead.
 func (*CatalogUser) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CatalogUser) GetName() string {
@@ -4747,7 +5031,7 @@ type CatalogToken struct {
 
 func (x *CatalogToken) Reset() {
 	*x = CatalogToken{}
-	mi := &file_log_v1_log_proto_msgTypes[52]
+	mi := &file_log_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4759,7 +5043,7 @@ func (x *CatalogToken) String() string {
 func (*CatalogToken) ProtoMessage() {}
 
 func (x *CatalogToken) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[52]
+	mi := &file_log_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4772,7 +5056,7 @@ func (x *CatalogToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogToken.ProtoReflect.Descriptor instead.
 func (*CatalogToken) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CatalogToken) GetId() string {
@@ -4807,7 +5091,7 @@ type CatalogRole struct {
 
 func (x *CatalogRole) Reset() {
 	*x = CatalogRole{}
-	mi := &file_log_v1_log_proto_msgTypes[53]
+	mi := &file_log_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4819,7 +5103,7 @@ func (x *CatalogRole) String() string {
 func (*CatalogRole) ProtoMessage() {}
 
 func (x *CatalogRole) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[53]
+	mi := &file_log_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4832,7 +5116,7 @@ func (x *CatalogRole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRole.ProtoReflect.Descriptor instead.
 func (*CatalogRole) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CatalogRole) GetName() string {
@@ -4861,7 +5145,7 @@ type CatalogGrant struct {
 
 func (x *CatalogGrant) Reset() {
 	*x = CatalogGrant{}
-	mi := &file_log_v1_log_proto_msgTypes[54]
+	mi := &file_log_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4873,7 +5157,7 @@ func (x *CatalogGrant) String() string {
 func (*CatalogGrant) ProtoMessage() {}
 
 func (x *CatalogGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[54]
+	mi := &file_log_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4886,7 +5170,7 @@ func (x *CatalogGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogGrant.ProtoReflect.Descriptor instead.
 func (*CatalogGrant) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CatalogGrant) GetKeyspace() uint64 {
@@ -4931,7 +5215,7 @@ type CatalogGossip struct {
 
 func (x *CatalogGossip) Reset() {
 	*x = CatalogGossip{}
-	mi := &file_log_v1_log_proto_msgTypes[55]
+	mi := &file_log_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4943,7 +5227,7 @@ func (x *CatalogGossip) String() string {
 func (*CatalogGossip) ProtoMessage() {}
 
 func (x *CatalogGossip) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[55]
+	mi := &file_log_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4956,7 +5240,7 @@ func (x *CatalogGossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogGossip.ProtoReflect.Descriptor instead.
 func (*CatalogGossip) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CatalogGossip) GetNumber() uint64 {
@@ -4991,7 +5275,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\tleader_ms\x18\x03 \x01(\x03R\bleaderMs\x12\x1d\n" +
 	"\n" +
 	"elapsed_ms\x18\x04 \x01(\x03R\telapsedMs\x12\x12\n" +
-	"\x04term\x18\x05 \x01(\x04R\x04term\"\xbf\b\n" +
+	"\x04term\x18\x05 \x01(\x04R\x04term\"\xb7\t\n" +
 	"\aCommand\x12)\n" +
 	"\x02op\x18\x01 \x01(\x0e2\x19.dialkv.log.v1.Command.OpR\x02op\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
@@ -5016,7 +5300,9 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\bkeep_ttl\x18\x14 \x01(\bR\akeepTtl\x12\x14\n" +
 	"\x05grant\x18\x15 \x01(\bR\x05grant\x12\x1f\n" +
 	"\vmany_groups\x18\x16 \x01(\bR\n" +
-	"manyGroups\"\xc3\x02\n" +
+	"manyGroups\x12'\n" +
+	"\x04gate\x18\x17 \x01(\x0e2\x13.dialkv.log.v1.GateR\x04gate\x12-\n" +
+	"\x06import\x18\x18 \x01(\v2\x15.dialkv.log.v1.ImportR\x06import\"\xe3\x02\n" +
 	"\x02Op\x12\x12\n" +
 	"\x0eOP_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
@@ -5041,12 +5327,25 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\aOP_TRIM\x10\f\x12\x0e\n" +
 	"\n" +
 	"OP_RESTORE\x10\r\x12\r\n" +
-	"\tOP_SETTLE\x10\x0f\"d\n" +
+	"\tOP_SETTLE\x10\x0f\x12\x0f\n" +
+	"\vOP_SET_GATE\x10\x13\x12\r\n" +
+	"\tOP_IMPORT\x10\x14\"d\n" +
 	"\tCondition\x12\x14\n" +
 	"\x10CONDITION_ALWAYS\x10\x00\x12\x13\n" +
 	"\x0fCONDITION_VALUE\x10\x01\x12\x16\n" +
 	"\x12CONDITION_REVISION\x10\x02\x12\x14\n" +
-	"\x10CONDITION_ABSENT\x10\x03\"\x7f\n" +
+	"\x10CONDITION_ABSENT\x10\x03\"L\n" +
+	"\x06Import\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12*\n" +
+	"\x04keys\x18\x02 \x03(\v2\x16.dialkv.log.v1.KeyCopyR\x04keys\"\xec\x01\n" +
+	"\aKeyCopy\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
+	"\x06values\x18\x02 \x03(\v2\x16.dialkv.log.v1.SiblingR\x06values\x12\x15\n" +
+	"\x06ttl_ms\x18\x03 \x01(\x03R\x05ttlMs\x12'\n" +
+	"\x0fcreate_revision\x18\x04 \x01(\x04R\x0ecreateRevision\x12'\n" +
+	"\x0fmodify_revision\x18\x05 \x01(\x04R\x0emodifyRevision\x12\x18\n" +
+	"\aversion\x18\x06 \x01(\x04R\aversion\x12\x1c\n" +
+	"\tcontinued\x18\a \x01(\bR\tcontinued\"\x7f\n" +
 	"\x03Txn\x12&\n" +
 	"\x02if\x18\x01 \x03(\v2\x16.dialkv.log.v1.CompareR\x02if\x12'\n" +
 	"\x04then\x18\x02 \x03(\v2\x13.dialkv.log.v1.StepR\x04then\x12'\n" +
@@ -5115,7 +5414,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x03own\x18\x05 \x01(\bR\x03own\x12\x14\n" +
 	"\x05owner\x18\x06 \x01(\tR\x05owner\x12\x1d\n" +
 	"\n" +
-	"renewed_ms\x18\a \x01(\x03R\trenewedMs\"\x97\x05\n" +
+	"renewed_ms\x18\a \x01(\x03R\trenewedMs\"\xff\x05\n" +
 	"\x05State\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12#\n" +
 	"\rapplied_index\x18\x02 \x01(\x04R\fappliedIndex\x12!\n" +
@@ -5139,7 +5438,10 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x0eformer_members\x18\x13 \x03(\tR\rformerMembers\x12\x1f\n" +
 	"\vforced_from\x18\x14 \x01(\x04R\n" +
 	"forcedFrom\x12\x1b\n" +
-	"\tforced_to\x18\x15 \x01(\x04R\bforcedTo\"`\n" +
+	"\tforced_to\x18\x15 \x01(\x04R\bforcedTo\x12'\n" +
+	"\x04gate\x18\x16 \x01(\x0e2\x13.dialkv.log.v1.GateR\x04gate\x12#\n" +
+	"\rgate_revision\x18\x17 \x01(\x04R\fgateRevision\x12\x18\n" +
+	"\aimports\x18\x18 \x01(\x04R\aimports\"`\n" +
 	"\aSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06lowest\x18\x02 \x01(\x04R\x06lowest\x12\x17\n" +
@@ -5373,7 +5675,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\rSTATE_LEAVING\x10\x01\x12\x0e\n" +
 	"\n" +
 	"STATE_DEAD\x10\x02\x12\x11\n" +
-	"\rSTATE_REMOVED\x10\x03\"\xeb\x02\n" +
+	"\rSTATE_REMOVED\x10\x03\"\x89\x04\n" +
 	"\x0fCatalogKeyspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -5391,7 +5693,12 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\vleader_zone\x18\v \x01(\tR\n" +
 	"leaderZone\x12\x1f\n" +
 	"\vquota_bytes\x18\f \x01(\x04R\n" +
-	"quotaBytes\"\xb6\x01\n" +
+	"quotaBytes\x12\x1b\n" +
+	"\tread_only\x18\r \x01(\bR\breadOnly\x12\x1b\n" +
+	"\torigin_id\x18\x0e \x01(\x04R\boriginId\x12\x1b\n" +
+	"\tsource_id\x18\x0f \x01(\x04R\bsourceId\x12 \n" +
+	"\vcoordinator\x18\x10 \x01(\tR\vcoordinator\x12#\n" +
+	"\rsource_paused\x18\x11 \x01(\bR\fsourcePaused\"\xb6\x01\n" +
 	"\fCatalogGroup\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x18\n" +
 	"\ajoining\x18\x02 \x03(\tR\ajoining\x12\x18\n" +
@@ -5423,7 +5730,11 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\rCatalogGossip\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\fR\x04keys\x12\x12\n" +
-	"\x04step\x18\x03 \x01(\tR\x04stepB2Z0github.com/dialkv/dialkv/internal/protocol/logpbb\x06proto3"
+	"\x04step\x18\x03 \x01(\tR\x04step*:\n" +
+	"\x04Gate\x12\r\n" +
+	"\tGATE_OPEN\x10\x00\x12\x12\n" +
+	"\x0eGATE_READ_ONLY\x10\x01\x12\x0f\n" +
+	"\vGATE_PAUSED\x10\x02B2Z0github.com/dialkv/dialkv/internal/protocol/logpbb\x06proto3"
 
 var (
 	file_log_v1_log_proto_rawDescOnce sync.Once
@@ -5437,131 +5748,139 @@ func file_log_v1_log_proto_rawDescGZIP() []byte {
 	return file_log_v1_log_proto_rawDescData
 }
 
-var file_log_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_log_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
+var file_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_log_v1_log_proto_goTypes = []any{
-	(Command_Op)(0),           // 0: dialkv.log.v1.Command.Op
-	(Command_Condition)(0),    // 1: dialkv.log.v1.Command.Condition
-	(Compare_Target)(0),       // 2: dialkv.log.v1.Compare.Target
-	(Compare_Relation)(0),     // 3: dialkv.log.v1.Compare.Relation
-	(CatalogNode_State)(0),    // 4: dialkv.log.v1.CatalogNode.State
-	(*Batch)(nil),             // 5: dialkv.log.v1.Batch
-	(*Command)(nil),           // 6: dialkv.log.v1.Command
-	(*Txn)(nil),               // 7: dialkv.log.v1.Txn
-	(*Compare)(nil),           // 8: dialkv.log.v1.Compare
-	(*Step)(nil),              // 9: dialkv.log.v1.Step
-	(*Restore)(nil),           // 10: dialkv.log.v1.Restore
-	(*Pair)(nil),              // 11: dialkv.log.v1.Pair
-	(*Record)(nil),            // 12: dialkv.log.v1.Record
-	(*Change)(nil),            // 13: dialkv.log.v1.Change
-	(*ChangeEvent)(nil),       // 14: dialkv.log.v1.ChangeEvent
-	(*Lease)(nil),             // 15: dialkv.log.v1.Lease
-	(*State)(nil),             // 16: dialkv.log.v1.State
-	(*Session)(nil),           // 17: dialkv.log.v1.Session
-	(*Answer)(nil),            // 18: dialkv.log.v1.Answer
-	(*Answers)(nil),           // 19: dialkv.log.v1.Answers
-	(*StepAnswer)(nil),        // 20: dialkv.log.v1.StepAnswer
-	(*SnapshotHeader)(nil),    // 21: dialkv.log.v1.SnapshotHeader
-	(*CPRequest)(nil),         // 22: dialkv.log.v1.CPRequest
-	(*CPResponse)(nil),        // 23: dialkv.log.v1.CPResponse
-	(*TermRequest)(nil),       // 24: dialkv.log.v1.TermRequest
-	(*TermResponse)(nil),      // 25: dialkv.log.v1.TermResponse
-	(*ReadIndexRequest)(nil),  // 26: dialkv.log.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil), // 27: dialkv.log.v1.ReadIndexResponse
-	(*AppliedRequest)(nil),    // 28: dialkv.log.v1.AppliedRequest
-	(*AppliedResponse)(nil),   // 29: dialkv.log.v1.AppliedResponse
-	(*Write)(nil),             // 30: dialkv.log.v1.Write
-	(*Fold)(nil),              // 31: dialkv.log.v1.Fold
-	(*Dot)(nil),               // 32: dialkv.log.v1.Dot
-	(*Executed)(nil),          // 33: dialkv.log.v1.Executed
-	(*Siblings)(nil),          // 34: dialkv.log.v1.Siblings
-	(*Sibling)(nil),           // 35: dialkv.log.v1.Sibling
-	(*Sum)(nil),               // 36: dialkv.log.v1.Sum
-	(*Vector)(nil),            // 37: dialkv.log.v1.Vector
-	(*Closure)(nil),           // 38: dialkv.log.v1.Closure
-	(*Placement)(nil),         // 39: dialkv.log.v1.Placement
-	(*Held)(nil),              // 40: dialkv.log.v1.Held
-	(*Frame)(nil),             // 41: dialkv.log.v1.Frame
-	(*Hello)(nil),             // 42: dialkv.log.v1.Hello
-	(*Entries)(nil),           // 43: dialkv.log.v1.Entries
-	(*Ack)(nil),               // 44: dialkv.log.v1.Ack
-	(*Snapshot)(nil),          // 45: dialkv.log.v1.Snapshot
-	(*SnapshotRow)(nil),       // 46: dialkv.log.v1.SnapshotRow
-	(*APRequest)(nil),         // 47: dialkv.log.v1.APRequest
-	(*APResponse)(nil),        // 48: dialkv.log.v1.APResponse
-	(*APReportRequest)(nil),   // 49: dialkv.log.v1.APReportRequest
-	(*APReportResponse)(nil),  // 50: dialkv.log.v1.APReportResponse
-	(*APGetRequest)(nil),      // 51: dialkv.log.v1.APGetRequest
-	(*APGetResponse)(nil),     // 52: dialkv.log.v1.APGetResponse
-	(*CatalogNode)(nil),       // 53: dialkv.log.v1.CatalogNode
-	(*CatalogKeyspace)(nil),   // 54: dialkv.log.v1.CatalogKeyspace
-	(*CatalogGroup)(nil),      // 55: dialkv.log.v1.CatalogGroup
-	(*CatalogUser)(nil),       // 56: dialkv.log.v1.CatalogUser
-	(*CatalogToken)(nil),      // 57: dialkv.log.v1.CatalogToken
-	(*CatalogRole)(nil),       // 58: dialkv.log.v1.CatalogRole
-	(*CatalogGrant)(nil),      // 59: dialkv.log.v1.CatalogGrant
-	(*CatalogGossip)(nil),     // 60: dialkv.log.v1.CatalogGossip
+	(Gate)(0),                 // 0: dialkv.log.v1.Gate
+	(Command_Op)(0),           // 1: dialkv.log.v1.Command.Op
+	(Command_Condition)(0),    // 2: dialkv.log.v1.Command.Condition
+	(Compare_Target)(0),       // 3: dialkv.log.v1.Compare.Target
+	(Compare_Relation)(0),     // 4: dialkv.log.v1.Compare.Relation
+	(CatalogNode_State)(0),    // 5: dialkv.log.v1.CatalogNode.State
+	(*Batch)(nil),             // 6: dialkv.log.v1.Batch
+	(*Command)(nil),           // 7: dialkv.log.v1.Command
+	(*Import)(nil),            // 8: dialkv.log.v1.Import
+	(*KeyCopy)(nil),           // 9: dialkv.log.v1.KeyCopy
+	(*Txn)(nil),               // 10: dialkv.log.v1.Txn
+	(*Compare)(nil),           // 11: dialkv.log.v1.Compare
+	(*Step)(nil),              // 12: dialkv.log.v1.Step
+	(*Restore)(nil),           // 13: dialkv.log.v1.Restore
+	(*Pair)(nil),              // 14: dialkv.log.v1.Pair
+	(*Record)(nil),            // 15: dialkv.log.v1.Record
+	(*Change)(nil),            // 16: dialkv.log.v1.Change
+	(*ChangeEvent)(nil),       // 17: dialkv.log.v1.ChangeEvent
+	(*Lease)(nil),             // 18: dialkv.log.v1.Lease
+	(*State)(nil),             // 19: dialkv.log.v1.State
+	(*Session)(nil),           // 20: dialkv.log.v1.Session
+	(*Answer)(nil),            // 21: dialkv.log.v1.Answer
+	(*Answers)(nil),           // 22: dialkv.log.v1.Answers
+	(*StepAnswer)(nil),        // 23: dialkv.log.v1.StepAnswer
+	(*SnapshotHeader)(nil),    // 24: dialkv.log.v1.SnapshotHeader
+	(*CPRequest)(nil),         // 25: dialkv.log.v1.CPRequest
+	(*CPResponse)(nil),        // 26: dialkv.log.v1.CPResponse
+	(*TermRequest)(nil),       // 27: dialkv.log.v1.TermRequest
+	(*TermResponse)(nil),      // 28: dialkv.log.v1.TermResponse
+	(*ReadIndexRequest)(nil),  // 29: dialkv.log.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil), // 30: dialkv.log.v1.ReadIndexResponse
+	(*AppliedRequest)(nil),    // 31: dialkv.log.v1.AppliedRequest
+	(*AppliedResponse)(nil),   // 32: dialkv.log.v1.AppliedResponse
+	(*Write)(nil),             // 33: dialkv.log.v1.Write
+	(*Fold)(nil),              // 34: dialkv.log.v1.Fold
+	(*Dot)(nil),               // 35: dialkv.log.v1.Dot
+	(*Executed)(nil),          // 36: dialkv.log.v1.Executed
+	(*Siblings)(nil),          // 37: dialkv.log.v1.Siblings
+	(*Sibling)(nil),           // 38: dialkv.log.v1.Sibling
+	(*Sum)(nil),               // 39: dialkv.log.v1.Sum
+	(*Vector)(nil),            // 40: dialkv.log.v1.Vector
+	(*Closure)(nil),           // 41: dialkv.log.v1.Closure
+	(*Placement)(nil),         // 42: dialkv.log.v1.Placement
+	(*Held)(nil),              // 43: dialkv.log.v1.Held
+	(*Frame)(nil),             // 44: dialkv.log.v1.Frame
+	(*Hello)(nil),             // 45: dialkv.log.v1.Hello
+	(*Entries)(nil),           // 46: dialkv.log.v1.Entries
+	(*Ack)(nil),               // 47: dialkv.log.v1.Ack
+	(*Snapshot)(nil),          // 48: dialkv.log.v1.Snapshot
+	(*SnapshotRow)(nil),       // 49: dialkv.log.v1.SnapshotRow
+	(*APRequest)(nil),         // 50: dialkv.log.v1.APRequest
+	(*APResponse)(nil),        // 51: dialkv.log.v1.APResponse
+	(*APReportRequest)(nil),   // 52: dialkv.log.v1.APReportRequest
+	(*APReportResponse)(nil),  // 53: dialkv.log.v1.APReportResponse
+	(*APGetRequest)(nil),      // 54: dialkv.log.v1.APGetRequest
+	(*APGetResponse)(nil),     // 55: dialkv.log.v1.APGetResponse
+	(*CatalogNode)(nil),       // 56: dialkv.log.v1.CatalogNode
+	(*CatalogKeyspace)(nil),   // 57: dialkv.log.v1.CatalogKeyspace
+	(*CatalogGroup)(nil),      // 58: dialkv.log.v1.CatalogGroup
+	(*CatalogUser)(nil),       // 59: dialkv.log.v1.CatalogUser
+	(*CatalogToken)(nil),      // 60: dialkv.log.v1.CatalogToken
+	(*CatalogRole)(nil),       // 61: dialkv.log.v1.CatalogRole
+	(*CatalogGrant)(nil),      // 62: dialkv.log.v1.CatalogGrant
+	(*CatalogGossip)(nil),     // 63: dialkv.log.v1.CatalogGossip
 }
 var file_log_v1_log_proto_depIdxs = []int32{
-	6,  // 0: dialkv.log.v1.Batch.commands:type_name -> dialkv.log.v1.Command
-	0,  // 1: dialkv.log.v1.Command.op:type_name -> dialkv.log.v1.Command.Op
-	1,  // 2: dialkv.log.v1.Command.condition:type_name -> dialkv.log.v1.Command.Condition
-	7,  // 3: dialkv.log.v1.Command.txn:type_name -> dialkv.log.v1.Txn
-	10, // 4: dialkv.log.v1.Command.restore:type_name -> dialkv.log.v1.Restore
-	8,  // 5: dialkv.log.v1.Txn.if:type_name -> dialkv.log.v1.Compare
-	9,  // 6: dialkv.log.v1.Txn.then:type_name -> dialkv.log.v1.Step
-	9,  // 7: dialkv.log.v1.Txn.else:type_name -> dialkv.log.v1.Step
-	2,  // 8: dialkv.log.v1.Compare.target:type_name -> dialkv.log.v1.Compare.Target
-	3,  // 9: dialkv.log.v1.Compare.relation:type_name -> dialkv.log.v1.Compare.Relation
-	0,  // 10: dialkv.log.v1.Step.op:type_name -> dialkv.log.v1.Command.Op
-	11, // 11: dialkv.log.v1.Restore.pairs:type_name -> dialkv.log.v1.Pair
-	16, // 12: dialkv.log.v1.Restore.state:type_name -> dialkv.log.v1.State
-	14, // 13: dialkv.log.v1.Change.events:type_name -> dialkv.log.v1.ChangeEvent
-	20, // 14: dialkv.log.v1.Answer.steps:type_name -> dialkv.log.v1.StepAnswer
-	18, // 15: dialkv.log.v1.Answers.answers:type_name -> dialkv.log.v1.Answer
-	16, // 16: dialkv.log.v1.SnapshotHeader.state:type_name -> dialkv.log.v1.State
-	24, // 17: dialkv.log.v1.CPRequest.term:type_name -> dialkv.log.v1.TermRequest
-	26, // 18: dialkv.log.v1.CPRequest.read_index:type_name -> dialkv.log.v1.ReadIndexRequest
-	28, // 19: dialkv.log.v1.CPRequest.applied:type_name -> dialkv.log.v1.AppliedRequest
-	25, // 20: dialkv.log.v1.CPResponse.term:type_name -> dialkv.log.v1.TermResponse
-	27, // 21: dialkv.log.v1.CPResponse.read_index:type_name -> dialkv.log.v1.ReadIndexResponse
-	29, // 22: dialkv.log.v1.CPResponse.applied:type_name -> dialkv.log.v1.AppliedResponse
-	32, // 23: dialkv.log.v1.Write.supersedes:type_name -> dialkv.log.v1.Dot
-	37, // 24: dialkv.log.v1.Write.merged:type_name -> dialkv.log.v1.Vector
-	31, // 25: dialkv.log.v1.Write.fold:type_name -> dialkv.log.v1.Fold
-	32, // 26: dialkv.log.v1.Fold.dots:type_name -> dialkv.log.v1.Dot
-	32, // 27: dialkv.log.v1.Executed.dot:type_name -> dialkv.log.v1.Dot
-	35, // 28: dialkv.log.v1.Siblings.siblings:type_name -> dialkv.log.v1.Sibling
-	36, // 29: dialkv.log.v1.Sibling.sum:type_name -> dialkv.log.v1.Sum
-	32, // 30: dialkv.log.v1.Sum.by:type_name -> dialkv.log.v1.Dot
-	37, // 31: dialkv.log.v1.Held.vector:type_name -> dialkv.log.v1.Vector
-	42, // 32: dialkv.log.v1.Frame.hello:type_name -> dialkv.log.v1.Hello
-	43, // 33: dialkv.log.v1.Frame.entries:type_name -> dialkv.log.v1.Entries
-	44, // 34: dialkv.log.v1.Frame.ack:type_name -> dialkv.log.v1.Ack
-	45, // 35: dialkv.log.v1.Frame.snapshot:type_name -> dialkv.log.v1.Snapshot
-	37, // 36: dialkv.log.v1.Hello.vector:type_name -> dialkv.log.v1.Vector
-	37, // 37: dialkv.log.v1.Entries.vector:type_name -> dialkv.log.v1.Vector
-	37, // 38: dialkv.log.v1.Ack.durable:type_name -> dialkv.log.v1.Vector
-	37, // 39: dialkv.log.v1.Snapshot.vector:type_name -> dialkv.log.v1.Vector
-	46, // 40: dialkv.log.v1.Snapshot.rows:type_name -> dialkv.log.v1.SnapshotRow
-	32, // 41: dialkv.log.v1.SnapshotRow.held:type_name -> dialkv.log.v1.Dot
-	51, // 42: dialkv.log.v1.APRequest.get:type_name -> dialkv.log.v1.APGetRequest
-	49, // 43: dialkv.log.v1.APRequest.report:type_name -> dialkv.log.v1.APReportRequest
-	52, // 44: dialkv.log.v1.APResponse.get:type_name -> dialkv.log.v1.APGetResponse
-	50, // 45: dialkv.log.v1.APResponse.report:type_name -> dialkv.log.v1.APReportResponse
-	37, // 46: dialkv.log.v1.APReportResponse.holds:type_name -> dialkv.log.v1.Vector
-	37, // 47: dialkv.log.v1.APGetRequest.vector:type_name -> dialkv.log.v1.Vector
-	37, // 48: dialkv.log.v1.APGetResponse.vector:type_name -> dialkv.log.v1.Vector
-	35, // 49: dialkv.log.v1.APGetResponse.siblings:type_name -> dialkv.log.v1.Sibling
-	4,  // 50: dialkv.log.v1.CatalogNode.state:type_name -> dialkv.log.v1.CatalogNode.State
-	55, // 51: dialkv.log.v1.CatalogKeyspace.placement:type_name -> dialkv.log.v1.CatalogGroup
-	57, // 52: dialkv.log.v1.CatalogUser.tokens:type_name -> dialkv.log.v1.CatalogToken
-	59, // 53: dialkv.log.v1.CatalogRole.grants:type_name -> dialkv.log.v1.CatalogGrant
-	54, // [54:54] is the sub-list for method output_type
-	54, // [54:54] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	7,  // 0: dialkv.log.v1.Batch.commands:type_name -> dialkv.log.v1.Command
+	1,  // 1: dialkv.log.v1.Command.op:type_name -> dialkv.log.v1.Command.Op
+	2,  // 2: dialkv.log.v1.Command.condition:type_name -> dialkv.log.v1.Command.Condition
+	10, // 3: dialkv.log.v1.Command.txn:type_name -> dialkv.log.v1.Txn
+	13, // 4: dialkv.log.v1.Command.restore:type_name -> dialkv.log.v1.Restore
+	0,  // 5: dialkv.log.v1.Command.gate:type_name -> dialkv.log.v1.Gate
+	8,  // 6: dialkv.log.v1.Command.import:type_name -> dialkv.log.v1.Import
+	9,  // 7: dialkv.log.v1.Import.keys:type_name -> dialkv.log.v1.KeyCopy
+	38, // 8: dialkv.log.v1.KeyCopy.values:type_name -> dialkv.log.v1.Sibling
+	11, // 9: dialkv.log.v1.Txn.if:type_name -> dialkv.log.v1.Compare
+	12, // 10: dialkv.log.v1.Txn.then:type_name -> dialkv.log.v1.Step
+	12, // 11: dialkv.log.v1.Txn.else:type_name -> dialkv.log.v1.Step
+	3,  // 12: dialkv.log.v1.Compare.target:type_name -> dialkv.log.v1.Compare.Target
+	4,  // 13: dialkv.log.v1.Compare.relation:type_name -> dialkv.log.v1.Compare.Relation
+	1,  // 14: dialkv.log.v1.Step.op:type_name -> dialkv.log.v1.Command.Op
+	14, // 15: dialkv.log.v1.Restore.pairs:type_name -> dialkv.log.v1.Pair
+	19, // 16: dialkv.log.v1.Restore.state:type_name -> dialkv.log.v1.State
+	17, // 17: dialkv.log.v1.Change.events:type_name -> dialkv.log.v1.ChangeEvent
+	0,  // 18: dialkv.log.v1.State.gate:type_name -> dialkv.log.v1.Gate
+	23, // 19: dialkv.log.v1.Answer.steps:type_name -> dialkv.log.v1.StepAnswer
+	21, // 20: dialkv.log.v1.Answers.answers:type_name -> dialkv.log.v1.Answer
+	19, // 21: dialkv.log.v1.SnapshotHeader.state:type_name -> dialkv.log.v1.State
+	27, // 22: dialkv.log.v1.CPRequest.term:type_name -> dialkv.log.v1.TermRequest
+	29, // 23: dialkv.log.v1.CPRequest.read_index:type_name -> dialkv.log.v1.ReadIndexRequest
+	31, // 24: dialkv.log.v1.CPRequest.applied:type_name -> dialkv.log.v1.AppliedRequest
+	28, // 25: dialkv.log.v1.CPResponse.term:type_name -> dialkv.log.v1.TermResponse
+	30, // 26: dialkv.log.v1.CPResponse.read_index:type_name -> dialkv.log.v1.ReadIndexResponse
+	32, // 27: dialkv.log.v1.CPResponse.applied:type_name -> dialkv.log.v1.AppliedResponse
+	35, // 28: dialkv.log.v1.Write.supersedes:type_name -> dialkv.log.v1.Dot
+	40, // 29: dialkv.log.v1.Write.merged:type_name -> dialkv.log.v1.Vector
+	34, // 30: dialkv.log.v1.Write.fold:type_name -> dialkv.log.v1.Fold
+	35, // 31: dialkv.log.v1.Fold.dots:type_name -> dialkv.log.v1.Dot
+	35, // 32: dialkv.log.v1.Executed.dot:type_name -> dialkv.log.v1.Dot
+	38, // 33: dialkv.log.v1.Siblings.siblings:type_name -> dialkv.log.v1.Sibling
+	39, // 34: dialkv.log.v1.Sibling.sum:type_name -> dialkv.log.v1.Sum
+	35, // 35: dialkv.log.v1.Sum.by:type_name -> dialkv.log.v1.Dot
+	40, // 36: dialkv.log.v1.Held.vector:type_name -> dialkv.log.v1.Vector
+	45, // 37: dialkv.log.v1.Frame.hello:type_name -> dialkv.log.v1.Hello
+	46, // 38: dialkv.log.v1.Frame.entries:type_name -> dialkv.log.v1.Entries
+	47, // 39: dialkv.log.v1.Frame.ack:type_name -> dialkv.log.v1.Ack
+	48, // 40: dialkv.log.v1.Frame.snapshot:type_name -> dialkv.log.v1.Snapshot
+	40, // 41: dialkv.log.v1.Hello.vector:type_name -> dialkv.log.v1.Vector
+	40, // 42: dialkv.log.v1.Entries.vector:type_name -> dialkv.log.v1.Vector
+	40, // 43: dialkv.log.v1.Ack.durable:type_name -> dialkv.log.v1.Vector
+	40, // 44: dialkv.log.v1.Snapshot.vector:type_name -> dialkv.log.v1.Vector
+	49, // 45: dialkv.log.v1.Snapshot.rows:type_name -> dialkv.log.v1.SnapshotRow
+	35, // 46: dialkv.log.v1.SnapshotRow.held:type_name -> dialkv.log.v1.Dot
+	54, // 47: dialkv.log.v1.APRequest.get:type_name -> dialkv.log.v1.APGetRequest
+	52, // 48: dialkv.log.v1.APRequest.report:type_name -> dialkv.log.v1.APReportRequest
+	55, // 49: dialkv.log.v1.APResponse.get:type_name -> dialkv.log.v1.APGetResponse
+	53, // 50: dialkv.log.v1.APResponse.report:type_name -> dialkv.log.v1.APReportResponse
+	40, // 51: dialkv.log.v1.APReportResponse.holds:type_name -> dialkv.log.v1.Vector
+	40, // 52: dialkv.log.v1.APGetRequest.vector:type_name -> dialkv.log.v1.Vector
+	40, // 53: dialkv.log.v1.APGetResponse.vector:type_name -> dialkv.log.v1.Vector
+	38, // 54: dialkv.log.v1.APGetResponse.siblings:type_name -> dialkv.log.v1.Sibling
+	5,  // 55: dialkv.log.v1.CatalogNode.state:type_name -> dialkv.log.v1.CatalogNode.State
+	58, // 56: dialkv.log.v1.CatalogKeyspace.placement:type_name -> dialkv.log.v1.CatalogGroup
+	60, // 57: dialkv.log.v1.CatalogUser.tokens:type_name -> dialkv.log.v1.CatalogToken
+	62, // 58: dialkv.log.v1.CatalogRole.grants:type_name -> dialkv.log.v1.CatalogGrant
+	59, // [59:59] is the sub-list for method output_type
+	59, // [59:59] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_log_v1_log_proto_init() }
@@ -5569,27 +5888,27 @@ func file_log_v1_log_proto_init() {
 	if File_log_v1_log_proto != nil {
 		return
 	}
-	file_log_v1_log_proto_msgTypes[17].OneofWrappers = []any{
+	file_log_v1_log_proto_msgTypes[19].OneofWrappers = []any{
 		(*CPRequest_Term)(nil),
 		(*CPRequest_ReadIndex)(nil),
 		(*CPRequest_Applied)(nil),
 	}
-	file_log_v1_log_proto_msgTypes[18].OneofWrappers = []any{
+	file_log_v1_log_proto_msgTypes[20].OneofWrappers = []any{
 		(*CPResponse_Term)(nil),
 		(*CPResponse_ReadIndex)(nil),
 		(*CPResponse_Applied)(nil),
 	}
-	file_log_v1_log_proto_msgTypes[36].OneofWrappers = []any{
+	file_log_v1_log_proto_msgTypes[38].OneofWrappers = []any{
 		(*Frame_Hello)(nil),
 		(*Frame_Entries)(nil),
 		(*Frame_Ack)(nil),
 		(*Frame_Snapshot)(nil),
 	}
-	file_log_v1_log_proto_msgTypes[42].OneofWrappers = []any{
+	file_log_v1_log_proto_msgTypes[44].OneofWrappers = []any{
 		(*APRequest_Get)(nil),
 		(*APRequest_Report)(nil),
 	}
-	file_log_v1_log_proto_msgTypes[43].OneofWrappers = []any{
+	file_log_v1_log_proto_msgTypes[45].OneofWrappers = []any{
 		(*APResponse_Get)(nil),
 		(*APResponse_Report)(nil),
 	}
@@ -5600,8 +5919,8 @@ func file_log_v1_log_proto_init() {
 			FileRegistry:  registry.Files,
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_log_v1_log_proto_rawDesc), len(file_log_v1_log_proto_rawDesc)),
-			NumEnums:      5,
-			NumMessages:   56,
+			NumEnums:      6,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

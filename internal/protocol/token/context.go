@@ -116,3 +116,12 @@ func OpenContext(cluster string, epoch uint64, group store.GroupID, key string, 
 	}
 	return entry, nil
 }
+
+// GroupOfContext returns the group of a context from SealContext, or the zero GroupID if it is not valid.
+func GroupOfContext(b []byte) store.GroupID {
+	r := unseal(b, contextForm, new(string), new(uint64))
+	if group := r.group(); r.err == nil {
+		return group
+	}
+	return store.GroupID{}
+}

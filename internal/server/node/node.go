@@ -263,6 +263,7 @@ func (n *Node) serve(ctx context.Context) error {
 		n.watchCerts,
 		n.links.Watch,
 		n.quotas.Run,
+		n.migrations.AbortOrphans,
 		n.engine.WatchFiles,
 	)
 	select {

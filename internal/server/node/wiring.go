@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"sync"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
@@ -14,9 +15,11 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/admin"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/gossipkeys"
+	"github.com/dialkv/dialkv/internal/server/node/internal/migration"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/server/node/internal/placement"
 	"github.com/dialkv/dialkv/internal/server/node/internal/quota"
@@ -48,6 +51,20 @@ type parts struct {
 	balancer   *placement.Balancer
 	sessions   *sessions.Service
 	quotas     *quota.Checker
+	migrations *migration.Service
+}
+
+// manage runs beside a replica, and makes its members and its gate those of the catalog.
+func (p *parts) manage(ctx context.Context, id store.GroupID, r replicas.Replica) {
+	var following sync.WaitGroup
+	following.Go(func() { p.migrations.FollowGate(ctx, id, r) })
+	p.placement.Manage(ctx, id, r)
+	following.Wait()
+}
+
+func (p *parts) gate(keyspace uint64) logpb.Gate {
+	gate, _, _ := p.catalog.Gate(keyspace)
+	return gate
 }
 
 // handlers lets the RPC server exist before the administration that it calls. That needs the node's own client,
@@ -99,7 +116,7 @@ func (n *Node) assemble(ctx context.Context, seedKeys *kvpb.GossipKeys) (p *part
 		OpenLog: n.cfg.logFor, Timing: n.cfg.Timing.Raft, Compaction: n.cfg.Storage.Compaction,
 		MemTable: n.cfg.Storage.MemTable, CausalLog: n.cfg.Storage.CausalLog, Clock: n.cfg.Clock,
 		Recent: recent.NewBudget(n.cfg.Storage.KeyCaches), MemoryLogs: &ap.LogBudget{Bytes: n.cfg.Storage.MemoryLogs},
-		Manage:  func(ctx context.Context, id store.GroupID, r replicas.Replica) { p.placement.Manage(ctx, id, r) },
+		Manage: p.manage, Gate: p.gate,
 		Changed: n.refresh, Counters: &n.metrics.replicas, Tap: n.cfg.Tap, Logger: n.cfg.Logger,
 	})
 	if err != nil {
@@ -139,14 +156,19 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 			return n.endpoint.Probe(ctx, name, func() bool { return !p.members.IgnoresPings(ctx, name) })
 		},
 	})
+	p.migrations = migration.New(migration.Config{
+		Node: self, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Sessions: p.sessions,
+		Peers: patient, Dial: p.pool.Migration, Sync: n.engine.Sync, Logger: log,
+	})
 	administration := admin.New(admin.Config{
-		Node: self, Cluster: cluster, Encrypted: n.certs != nil, AllowFaults: n.cfg.AllowFaults,
+		Node: self, Cluster: cluster, Encrypted: n.certs != nil, AllowFaults: n.cfg.AllowFaults, Migrations: p.migrations,
 		Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Placement: p.placement, Member: n.member,
 		GossipKeys: p.gossipKeys, Book: n.book, Peers: others, Links: p.links, Endpoint: n.endpoint, Faults: &n.faults,
 		OpenPage: n.frontends.OpenPage, Counters: &n.metrics.admin, Clock: n.cfg.Clock, Logger: log,
 	})
 	n.handlers = handlers{Admin: administration}
 	kvpb.RegisterBackupServer(p.server, administration.Backup())
+	kvpb.RegisterMigrationServer(p.server, p.migrations)
 	kvpb.RegisterScriptsServer(p.server, n.frontends.Scripts())
 	kvpb.RegisterFrontServer(p.server, gateway.New(p.own, n.tracing.Begin))
 }

@@ -108,7 +108,7 @@ func (s *kv) authorizeRead(ctx context.Context, at *place, user string, q store.
 }
 
 func (p *place) target() auth.Target {
-	return auth.Target{Keyspace: p.keyspace.ID, Name: p.keyspace.Name}
+	return auth.Target{Keyspace: p.keyspace.Origin(), Name: p.keyspace.Name}
 }
 
 // authorizeWatch checks the whole range of a watch.

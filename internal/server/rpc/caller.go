@@ -97,7 +97,7 @@ func (c Config) ActFor(ctx context.Context, shown link.Identity, token string) (
 func (c Config) CheckWriter(ctx context.Context) error {
 	ctx = context.WithValue(ctx, callerKey{}, caller{user: protocol.UserOf(ctx)})
 	for _, k := range c.Node.Topology().Keyspaces {
-		if c.authorize(ctx, "", auth.Write, auth.Target{Keyspace: k.ID, AnyKey: true}) == nil {
+		if c.authorize(ctx, "", auth.Write, auth.Target{Keyspace: k.Origin(), AnyKey: true}) == nil {
 			return nil
 		}
 	}

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -182,7 +183,7 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 	defer func() { load.end(err) }()
 	if err == nil {
 		logged := s.acks.begin(at.group, &c, time.Since(s.began))
-		a.Result, err = s.writeWithDeps(ctx, &at, c, deps)
+		a.Result, err = s.writeThroughGate(ctx, &at, c, deps)
 		s.acks.end(logged, &c, &a.Result, err, time.Since(s.began))
 		a.Deps = s.shorten(&at, at.unseen(a.Deps))
 		a.Signatures = s.sign(&at, a.Entry, a.Deps)
@@ -204,6 +205,12 @@ func (s *kv) prepare(ctx context.Context, at *place, c *store.Command) (deps tok
 		}
 	}
 	c.After = at.session.For(at.group, store.LevelDefault)
+	if len(c.Context) > 0 && at.keyspace.MigratedFrom(token.GroupOfContext(c.Context).Keyspace) {
+		return deps, fromBeforeMigration(store.Conflict, "context", "read the key again")
+	}
+	if at.keyspace.Mode == store.AP {
+		c.W = cmp.Or(c.W, at.keyspace.W) // the replica knows only the w with which it was opened
+	}
 	if c.Context, err = token.OpenContext(at.topology.Cluster, at.topology.Epoch, at.group, c.Key, c.Context); err != nil {
 		return deps, err
 	}

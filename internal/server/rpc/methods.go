@@ -72,6 +72,7 @@ var requirements = map[string]requirement{
 	kvpb.Admin_CreateKeyspace_FullMethodName:  {rights: auth.Admin},
 	kvpb.Admin_DeleteKeyspace_FullMethodName:  {rights: auth.Admin},
 	kvpb.Admin_AlterKeyspace_FullMethodName:   {rights: auth.Admin},
+	kvpb.Admin_Migrate_FullMethodName:         {rights: auth.Admin},
 	kvpb.Admin_RestoreSnapshot_FullMethodName: {rights: auth.Admin},
 	kvpb.Admin_TransferLeader_FullMethodName:  {rights: auth.Admin},
 	kvpb.Admin_RemoveNode_FullMethodName:      {rights: auth.Admin},
@@ -90,6 +91,11 @@ var requirements = map[string]requirement{
 	kvpb.Admin_SetFaults_FullMethodName:       {rights: auth.Faults},
 	kvpb.Admin_SlowDisk_FullMethodName:        {rights: auth.Faults},
 	kvpb.Admin_Skew_FullMethodName:            {rights: auth.Faults},
+
+	kvpb.Migration_Barrier_FullMethodName:     {nodesOnly: true},
+	kvpb.Migration_ExportKeys_FullMethodName:  {nodesOnly: true},
+	kvpb.Migration_ImportKeys_FullMethodName:  {nodesOnly: true},
+	kvpb.Migration_Coordinates_FullMethodName: {nodesOnly: true},
 
 	kvpb.Backup_BeginBackup_FullMethodName:     {rights: auth.Read | auth.Admin}, // it returns the hashes of tokens
 	kvpb.Backup_SaveGroup_FullMethodName:       {rights: auth.Read},
@@ -151,6 +157,8 @@ func (c Config) targetOf(request any) auth.Target {
 		name = r.GetName()
 	case *kvpb.AlterKeyspaceRequest:
 		name = r.GetName()
+	case *kvpb.MigrateRequest:
+		name = r.GetName()
 	case *kvpb.TransferLeaderRequest:
 		id, name = r.GetKeyspaceId(), r.GetKeyspace()
 	case interface{ GetKeyspaceId() uint64 }: // of replicas and snapshots
@@ -169,7 +177,7 @@ func (c Config) targetOf(request any) auth.Target {
 	case !ok:
 		return auth.Target{Keyspace: math.MaxUint64, Name: name} // a right to everything suffices
 	}
-	return auth.Target{Keyspace: k.ID, Name: k.Name}
+	return auth.Target{Keyspace: k.Origin(), Name: k.Name}
 }
 
 // identified is a stream whose context has the caller. It checks the first message.

@@ -111,6 +111,11 @@ func (p *Pool) Scripts(node string) (kvpb.ScriptsClient, error) {
 	return serviceOf(p, node, kvpb.NewScriptsClient)
 }
 
+// Migration returns the migration service of a node. Its errors are those of Admin.
+func (p *Pool) Migration(node string) (kvpb.MigrationClient, error) {
+	return serviceOf(p, node, kvpb.NewMigrationClient)
+}
+
 func serviceOf[C any](p *Pool, node string, newClient func(grpc.ClientConnInterface) C) (client C, err error) {
 	cc, err := p.conn(node)
 	if err != nil {

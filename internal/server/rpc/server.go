@@ -44,7 +44,7 @@ type Node interface {
 	Topology() shard.Topology
 	// Keyspace returns the keyspace with the ID or, if that is 0, with the name. It returns
 	// NoSuchKeyspace only if a majority of the catalog has confirmed that, and Unavailable
-	// otherwise.
+	// otherwise. It waits while a migration has paused the keyspace.
 	Keyspace(ctx context.Context, id uint64, name string) (shard.Keyspace, error)
 	// Replica returns the node's replica of the group, if there is one.
 	Replica(group store.GroupID) (Replica, bool)

@@ -138,6 +138,9 @@ func (p *place) resumeAfter(q *store.WatchQuery, since string) (uint64, error) {
 		return 0, err
 	}
 	if q.Since = t.For(p.group, store.Monotonic); q.Since == nil {
+		if p.keyspace.OriginID != 0 { // even a scan of an empty group has left an entry since
+			return 0, fromBeforeMigration(store.Compacted, "position", "scan again, and watch from there")
+		}
 		q.From = 1
 	}
 	return token.Sum(q.Since)

@@ -102,6 +102,7 @@ var Bugs = []Bug{
 	{"JoinRunningRound", "cp: over distance, a strong read uses a round that began before it"},
 	{"SkipNewRows", "engine: scans keep skipping a range of deleted rows after a row was written into it"},
 	{"KeepStaleIndex", "cp: the index of keys keeps the first record of a key that is written again"},
+	{"SwitchBeforeCatchUp", "a migration switches without copying the writes just before the pause"},
 	{"StarveReturningSource", "ap: a member waits for its turn to send for as long as the peer gets any other writes"},
 	{"ProveInheritedDependencies", "sessions: a write is rejected if no reachable replica has a dependency of another group"},
 	{"RetryAcrossPartition", "client: an ap write whose session is rejected goes to a silent node with all its time"},

@@ -101,6 +101,7 @@ const (
 	SkipNewRows            = false // engine: scans keep skipping a range of deleted rows after a row was written into it
 	KeepStaleIndex         = false // cp: the index of keys keeps the first record of a key that is written again
 
+	SwitchBeforeCatchUp        = false // a migration switches without copying the writes just before the pause
 	StarveReturningSource      = false // ap: a member waits for its turn to send for as long as the peer gets any other writes
 	ProveInheritedDependencies = false // sessions: a write is rejected if no reachable replica has a dependency of another group
 	RetryAcrossPartition       = false // client: an ap write whose session is rejected goes to a silent node with all its time

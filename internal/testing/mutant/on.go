@@ -109,6 +109,7 @@ var (
 	SkipNewRows            = name == "SkipNewRows"            // engine: scans keep skipping a range of deleted rows after a row was written into it
 	KeepStaleIndex         = name == "KeepStaleIndex"         // cp: the index of keys keeps the first record of a key that is written again
 
+	SwitchBeforeCatchUp        = name == "SwitchBeforeCatchUp"        // a migration switches without copying the writes just before the pause
 	StarveReturningSource      = name == "StarveReturningSource"      // ap: a member waits for its turn to send for as long as the peer gets any other writes
 	ProveInheritedDependencies = name == "ProveInheritedDependencies" // sessions: a write is rejected if no reachable replica has a dependency of another group
 	RetryAcrossPartition       = name == "RetryAcrossPartition"       // client: an ap write whose session is rejected goes to a silent node with all its time

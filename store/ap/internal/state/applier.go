@@ -17,6 +17,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -38,6 +39,7 @@ type Config struct {
 	LogBudget      *LogBudget
 	ManyGroupDeps  func() bool
 	CompactActors  func() bool
+	Gate           func() logpb.Gate
 	Engine, Memory *engine.Engine
 	Recent         *recent.Budget
 	Rounds         *groupcommit.Rounds
@@ -68,7 +70,8 @@ type Applier struct {
 	// Only the goroutine of Run uses these.
 	log      logAccount
 	state    *state
-	departed bool // the replica has left
+	departed bool   // the replica has left
+	imports  uint64 // the number of the last Import
 }
 
 // Open reads the state and the placement of a replica, and draws its actor.
@@ -137,6 +140,16 @@ func (a *Applier) Stopped() <-chan struct{} { return a.stopped }
 
 // CompactActors returns the current result of Config.CompactActors.
 func (a *Applier) CompactActors() bool { return a.cfg.CompactActors != nil && a.cfg.CompactActors() }
+
+func (a *Applier) gate() logpb.Gate {
+	if a.cfg.Gate == nil {
+		return logpb.Gate_GATE_OPEN
+	}
+	return a.cfg.Gate()
+}
+
+// Flush waits for the commit in progress.
+func (a *Applier) Flush() error { return a.run(func() error { return nil }) }
 
 // Queued returns the bytes of the clients' writes that wait for the applier.
 func (a *Applier) Queued() int64 { return a.local.Bytes() }

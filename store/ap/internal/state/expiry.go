@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -137,7 +138,11 @@ func (a *Applier) untilDue() time.Duration {
 	return min(max(time.UnixMilli(int64(a.state.next)).Sub(now), 0), expiryLook)
 }
 
+// expiryTime returns the time by which values are due, or false if none may expire now.
 func (a *Applier) expiryTime() (time.Time, bool) {
+	if a.gate() == logpb.Gate_GATE_PAUSED {
+		return time.Time{}, false
+	}
 	return a.Tracker.Clocks.ForExpiry(len(a.Tracker.Current().Members) > 1)
 }
 

@@ -13,26 +13,32 @@ func (a *Applier) Load(entries []codec.Entry) (last causal.Dot, rest []codec.Ent
 	if err := a.space.Engine().Admit(); err != nil {
 		return last, entries, err
 	}
-	err = a.run(func() error {
+	err = a.run(func() (err error) {
 		if !a.Tracker.Current().TakesWrites() {
 			return notTaken()
 		}
-		a.state.begin()
-		for limit := a.state.bytes + batchBytes; len(entries) > 0 && a.state.bytes < limit; entries = entries[1:] {
-			e := &entries[0]
-			last = a.nextDot()
-			e.Dot = last
-			e.Encode()
-			if err := a.state.apply(e); err != nil {
-				a.state.drop()
-				return storageError{err}
-			}
-		}
-		if err := a.state.commit(a.syncs()); err != nil {
-			return storageError{err}
-		}
-		a.publish()
-		return nil
+		last, entries, err = a.commitOwn(entries)
+		return err
 	})
 	return last, entries, err
+}
+
+// commitOwn is the part of Load that runs on the applier.
+func (a *Applier) commitOwn(entries []codec.Entry) (last causal.Dot, rest []codec.Entry, err error) {
+	a.state.begin()
+	for limit := a.state.bytes + batchBytes; len(entries) > 0 && a.state.bytes < limit; entries = entries[1:] {
+		e := &entries[0]
+		last = a.nextDot()
+		e.Dot = last
+		e.Encode()
+		if err := a.state.apply(e); err != nil {
+			a.state.drop()
+			return last, entries, storageError{err}
+		}
+	}
+	if err := a.state.commit(a.syncs()); err != nil {
+		return last, entries, storageError{err}
+	}
+	a.publish()
+	return last, entries, nil
 }

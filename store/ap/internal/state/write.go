@@ -10,8 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/store"
@@ -187,6 +189,9 @@ func (a *Applier) execute(g *group, w *Write) (Result, error) {
 	}
 	if !a.Tracker.Current().TakesWrites() {
 		return Result{}, notTaken()
+	}
+	if gate := a.gate(); gate != logpb.Gate_GATE_OPEN {
+		return Result{}, keycopy.Rejection(gate)
 	}
 	deps, err := a.newDependencies(w)
 	if err != nil {

@@ -128,6 +128,9 @@ func (t *tx) command(c *logpb.Command) *logpb.Answer {
 	if kept != nil {
 		return kept
 	}
+	if rejected := t.s.checkGate(c); rejected != nil {
+		return rejected
+	}
 	answer := t.checkCondition(c)
 	var deps token.Deps // of the state, once the command is applied
 	if answer == nil && len(c.Deps) > 0 {
@@ -161,6 +164,10 @@ func (t *tx) maintain(c *logpb.Command) *logpb.Answer {
 		return t.trimHistory(c.ExpectRevision)
 	case logpb.Command_OP_SETTLE:
 		return t.settle(c)
+	case logpb.Command_OP_SET_GATE:
+		return t.setGate(c)
+	case logpb.Command_OP_IMPORT:
+		return t.importKeys(c)
 	}
 	t.err = fmt.Errorf("cp: the log holds operation %v, which this release does not know", c.Op)
 	return &logpb.Answer{}

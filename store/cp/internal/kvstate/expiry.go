@@ -231,19 +231,28 @@ func (k *Expiry) SetRemaining(v *View, items []store.Item) error {
 		if item.Lease == 0 || item.Values == nil {
 			continue
 		}
-		left, ok := k.Lookup(item.Lease)
-		if !ok { // the key has changed since the view
-			l, err := v.leaseRow(item.Lease)
-			if err != nil {
-				return err
-			}
-			k.mu.Lock()
-			left = k.clock.left(l.GetRenewedMs(), l.GetTtlMs())
-			k.mu.Unlock()
+		left, err := k.remainingIn(v, item.Lease)
+		if err != nil {
+			return err
 		}
-		item.Remaining = []time.Duration{max(left, time.Millisecond)}
+		item.Remaining = []time.Duration{left}
 	}
 	return nil
+}
+
+// remainingIn returns how long a lease of the view has left, and at least a millisecond.
+func (k *Expiry) remainingIn(v *View, lease uint64) (time.Duration, error) {
+	left, ok := k.Lookup(lease)
+	if !ok { // its key has changed since the view
+		l, err := v.leaseRow(lease)
+		if err != nil {
+			return 0, err
+		}
+		k.mu.Lock()
+		left = k.clock.left(l.GetRenewedMs(), l.GetTtlMs())
+		k.mu.Unlock()
+	}
+	return max(left, time.Millisecond), nil
 }
 
 // timerHeap has the earliest deadline on top.

@@ -106,6 +106,9 @@ func (t *tx) revoke(c *logpb.Command) *logpb.Answer {
 // group was restored since the leader looked. A restored lease has the same ID, and its TTL begins
 // again.
 func (t *tx) expire(c *logpb.Command) *logpb.Answer {
+	if rejected := t.s.checkGate(c); rejected != nil {
+		return rejected
+	}
 	l := t.s.leases[c.Lease]
 	if l == nil || l.Renewals != c.Renewals || c.Epoch != t.s.meta.Epoch {
 		return &logpb.Answer{Revision: t.s.meta.Revision}

@@ -41,10 +41,11 @@ type Config struct {
 // goroutine. They must be deterministic: they use no clock, no random numbers and no order of maps.
 // Any goroutine may use the views, between Start and Close.
 type Machine struct {
-	cfg    Config
-	state  *state
-	expiry *Expiry
-	views  atomic.Pointer[View] // the latest state, for readers
+	gateChanged wake.Broadcast
+	cfg         Config
+	state       *state
+	expiry      *Expiry
+	views       atomic.Pointer[View] // the latest state, for readers
 
 	writing chan struct{} // held while the state or the view changes; a mutex would block virtual time
 	broken  bool          // a change has failed, so state may be ahead of the rows; guarded by writing
@@ -217,7 +218,11 @@ func decode(entry raftgroup.Entry) (*logpb.Batch, error) {
 
 // publish makes a view of the state visible to readers.
 func (m *Machine) publish(v *View) {
-	if old := m.views.Swap(v); old != nil {
+	old := m.views.Swap(v)
+	if old == nil || old.Gate != v.Gate {
+		m.gateChanged.All()
+	}
+	if old != nil {
 		close(old.Next)
 		old.Close()
 		if old.Leases == 0 && v.Leases > 0 {

@@ -35,7 +35,7 @@ const (
 // NeedsOwnEntry reports whether a command must be alone in its log entry, because it reads and changes
 // the rows directly, and not through the pending changes of other commands.
 func NeedsOwnEntry(c *logpb.Command) bool {
-	return c.Restore != nil || c.Op == logpb.Command_OP_DELETE_PREFIX
+	return c.Restore != nil || c.Op == logpb.Command_OP_IMPORT || c.Op == logpb.Command_OP_DELETE_PREFIX
 }
 
 // rowRange is the rows from lo up to, not including, hi.

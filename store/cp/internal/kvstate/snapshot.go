@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -133,7 +134,7 @@ func (m *Machine) WriteForced(out io.Writer, f Forced) error {
 	meta := &logpb.State{
 		Version: formatVersion, AppliedIndex: f.Index, AppliedTerm: f.Term, LeaderMs: was.LeaderMs,
 		Revision: f.Revision, Epoch: f.Epoch, Lineage: f.Lineage, History: f.Revision + 1,
-		ForcedFrom: was.Revision, ForcedTo: f.Revision,
+		ForcedFrom: was.Revision, ForcedTo: f.Revision, Gate: was.Gate, GateRevision: was.GateRevision,
 		Total: was.Total, Leases: was.Leases, Deps: was.Deps, LeaseClockMs: was.LeaseClockMs,
 		FormerLineages: append(FormerLineages(was), was.Lineage), FormerMembers: slices.Clone(was.FormerMembers),
 	}
@@ -378,6 +379,9 @@ func (s *state) stage(piece *logpb.Restore) (*logpb.Answer, error) {
 	}
 	if !piece.Abort {
 		switch {
+		case s.meta.Gate != logpb.Gate_GATE_OPEN:
+			e := keycopy.Rejection(s.meta.Gate)
+			answer.Code, answer.Reason, answer.Msg = string(e.Code), string(e.Reason), e.Msg
 		case s.meta.Restoring == 0:
 			answer.Code, answer.Msg = string(store.Unavailable), "a term ended, or a restore, since this one began"
 		case piece.Id != s.meta.Restoring || piece.Piece != s.meta.RestoredPieces:
@@ -403,7 +407,7 @@ func (s *state) flip(next *state, saved *logpb.State, b *engine.Batch) (*logpb.A
 	meta := &logpb.State{
 		Version: formatVersion, AppliedIndex: s.meta.AppliedIndex, AppliedTerm: s.meta.AppliedTerm,
 		LeaderMs: s.meta.LeaderMs, Revision: revision, Epoch: s.meta.Epoch + 1, History: revision + 1,
-		Total: s.meta.Total, Leases: saved.Leases, Lineage: s.meta.Lineage,
+		Total: s.meta.Total, Leases: saved.Leases, Lineage: s.meta.Lineage, GateRevision: s.meta.GateRevision,
 		FormerLineages: s.meta.FormerLineages, FormerMembers: s.meta.FormerMembers,
 		// The renewals of the saved leases are by the clock of the snapshot. Their TTLs begin again.
 		LeaseClockMs: max(s.meta.LeaseClockMs, saved.LeaseClockMs),

@@ -23,6 +23,7 @@ type View struct {
 	Lineage          uint64 // drawn by the last forcing; 0 if there was none
 	LeaderMS         int64  // leader-proposed time
 	Sessions, Leases uint64 // how many there are
+	Gate             logpb.Gate
 	Deps             token.Deps
 	EncodedDeps      store.Deps
 	Entry            store.Entry // of a session that has read the view
@@ -48,7 +49,7 @@ func (s *state) view() *View {
 		View: s.space.View(), Generation: s.gen, Index: m.AppliedIndex, Term: m.AppliedTerm, Revision: m.Revision,
 		Epoch: m.Epoch, Lineage: m.Lineage, LeaderMS: m.LeaderMs, Sessions: m.Sessions, Leases: m.Leases,
 		Deps: s.deps, EncodedDeps: m.Deps, Entry: EntryOf(m.Epoch, m.Revision),
-		ForcedFrom: m.ForcedFrom, ForcedTo: m.ForcedTo,
+		ForcedFrom: m.ForcedFrom, ForcedTo: m.ForcedTo, Gate: m.Gate,
 		History: m.History, total: m.Total, Since: m.Revision, Next: make(chan struct{}), counts: &s.counts,
 	}
 }

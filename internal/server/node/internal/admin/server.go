@@ -20,6 +20,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/gossipkeys"
 	"github.com/dialkv/dialkv/internal/server/node/internal/join"
+	"github.com/dialkv/dialkv/internal/server/node/internal/migration"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/server/node/internal/placement"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
@@ -48,6 +49,7 @@ type Config struct {
 	Replicas   *replicas.Host
 	Topology   *topology.View
 	Placement  *placement.Controller
+	Migrations *migration.Service
 	Member     *join.Member
 	GossipKeys *gossipkeys.Ring
 	Book       *peers.Book
@@ -272,31 +274,59 @@ func (a *Server) serves(ctx context.Context, member string, groups []store.Group
 	})
 }
 
-// AlterKeyspace changes the number of replicas of a keyspace and returns when its groups have that
-// many. The change is completed even if the caller does not wait. A leader zone and a quota are only recorded.
+// AlterKeyspace changes the settings of a keyspace. It returns when the replicas follow w and read-only, and the groups
+// have their number of replicas. The change is completed even if the caller does not wait.
 func (a *Server) AlterKeyspace(ctx context.Context, r *kvpb.AlterKeyspaceRequest) (*kvpb.AlterKeyspaceResponse, error) {
-	k, err := a.cfg.Catalog.AlterKeyspace(ctx, r.Name, int(r.Replicas), r.LeaderZone, r.QuotaBytes)
+	w, err := store.ParseW(r.GetW())
+	if err != nil {
+		return nil, err
+	}
+	k, err := a.cfg.Catalog.AlterKeyspace(ctx, r.Name, catalog.Settings{
+		Replicas: int(r.Replicas), LeaderZone: r.LeaderZone, Quota: r.QuotaBytes, W: w, ReadOnly: r.ReadOnly,
+	})
 	if err != nil {
 		return nil, err
 	}
 	a.cfg.Catalog.Sync(ctx) // if it fails, this node reports the change later
-	if r.Replicas == 0 {
-		return &kvpb.AlterKeyspaceResponse{Keyspace: protocol.ToKeyspace(k)}, nil
-	}
 	ctx, cancel := leaveAnswerTime(ctx)
 	defer cancel()
+	if r.Replicas != 0 {
+		if k, err = a.awaitReplicas(ctx, k); err != nil {
+			return nil, err
+		}
+	}
+	response := &kvpb.AlterKeyspaceResponse{Keyspace: protocol.ToKeyspace(k)}
+	if w == store.WDefault && r.ReadOnly == nil {
+		return response, nil
+	}
+	if response.Lagging, err = a.cfg.Migrations.Confirm(ctx, k); err != nil {
+		return nil, &store.Error{
+			Code: store.NotReplicated, Op: "alter", Keyspace: k.Name, Cause: err,
+			Msg: "the setting is recorded, but may not be in effect at all replicas", Try: "the same command when kvctl cluster status shows all nodes ready",
+		}
+	}
+	return response, nil
+}
+
+// Migrate changes the groups or the mode of a keyspace.
+func (a *Server) Migrate(r *kvpb.MigrateRequest, stream kvpb.Admin_MigrateServer) error {
+	return a.cfg.Migrations.Migrate(stream.Context(), r, stream.Send)
+}
+
+// awaitReplicas returns the keyspace once its groups have k.Replicas members.
+func (a *Server) awaitReplicas(ctx context.Context, k shard.Keyspace) (shard.Keyspace, error) {
 	var now shard.Keyspace
 	done := a.cfg.Catalog.Await(ctx, func() (exists bool) {
 		now, exists = a.cfg.Catalog.Topology().KeyspaceByID(k.ID)
-		return exists && complete(now, int(r.Replicas))
+		return exists && complete(now, k.Replicas)
 	})
 	if !done {
-		return nil, &store.Error{
+		return k, &store.Error{
 			Code: store.Unknown, Op: "alter", Keyspace: k.Name, Cause: context.Cause(ctx),
-			Msg: fmt.Sprintf("%s shall have %d replicas and its groups go on moving", k.Name, r.Replicas), Try: "kvctl keyspace show " + k.Name,
+			Msg: fmt.Sprintf("%s shall have %d replicas and its groups go on moving", k.Name, k.Replicas), Try: "kvctl keyspace show " + k.Name,
 		}
 	}
-	return &kvpb.AlterKeyspaceResponse{Keyspace: protocol.ToKeyspace(now)}, nil
+	return now, nil
 }
 
 // leaveAnswerTime returns a context that ends shortly before the caller's deadline. The caller then still gets the

@@ -31,7 +31,7 @@ func (c *Catalog) Manifest() *logpb.BackupManifest {
 		if k.Mode == store.AP {
 			saved.Conflict, saved.W, saved.Durability = k.Policy.String(), k.W.String(), k.Durability.String()
 		}
-		m.Keyspaces, names[k.ID] = append(m.Keyspaces, saved), k.Name
+		m.Keyspaces, names[k.Origin()] = append(m.Keyspaces, saved), k.Name
 	}
 	for _, u := range v.users {
 		m.Access.Users = append(m.Access.Users, userRecord(u))

@@ -19,6 +19,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -91,10 +92,11 @@ type view struct {
 	access  *auth.Table // of users and roles
 	gossip  GossipKeys
 	signing *token.SigningKey
-	step    clusterversion.Step // of which Topology.Version is the version
-	paused  bool                // balancing is paused
-	readers []string            // nodes with a record for release 985fcee3: see MirrorVersion
-	backup  time.Time           // when the last recorded backup began; zero without a record
+	step    clusterversion.Step   // of which Topology.Version is the version
+	paused  bool                  // balancing is paused
+	readers []string              // nodes with a record for release 985fcee3: see MirrorVersion
+	backup  time.Time             // when the last recorded backup began; zero without a record
+	gates   map[uint64]logpb.Gate // by keyspace
 	floor   *Floor
 	next    chan struct{} // closed when there is a newer view that differs in more than the floor
 
@@ -219,6 +221,7 @@ func load(ctx context.Context, read ReadFunc, ranges ...store.Query) (*view, err
 		}
 	}
 	v.Version = v.step.Version()
+	v.deriveGates()
 	v.access = auth.NewTable(v.users, v.roles)
 	slices.SortFunc(v.floor.records, func(a, b floorRecord) int { return cmp.Compare(a.created, b.created) })
 	v.floor = newFloor(state, v.floor.records, joinRecords(v.floor.records))
@@ -253,7 +256,7 @@ func (v *view) add(item store.Item) error {
 		return err
 	case strings.HasPrefix(item.Key, keyspacePrefix):
 		k, err := decodeKeyspace(item.Values[0])
-		k.FromBackup = backup.IsStaging(k.Name)
+		k.FromBackup = backup.IsStaging(k.Name) && k.Migration == nil
 		v.Keyspaces = append(v.Keyspaces, k)
 		return err
 	case strings.HasPrefix(item.Key, restoredPrefix): // these keys follow those of the keyspaces
@@ -318,6 +321,9 @@ func (c *Catalog) Keyspace(ctx context.Context, id uint64, name string) (shard.K
 	}
 	if ok {
 		return k, nil
+	}
+	if k, _ := t.Keyspace(name); k.MigratedFrom(id) {
+		return shard.Keyspace{}, migrated(name)
 	}
 	if name == "" {
 		return shard.Keyspace{}, cannotAsk(fmt.Sprintf("with id %d", id), nil)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -200,32 +201,48 @@ func (c *Catalog) checkQuota(ctx context.Context, quota uint64) error {
 	return clusterversion.Quotas.Refusal()
 }
 
-// AlterKeyspace records how many members each group of a keyspace should have. The catalog's leader
-// then plans the changes, one member of a group at a time. If leaderZone or quota is not nil, it is recorded too,
-// and replicas may be 0 to keep their number.
-func (c *Catalog) AlterKeyspace(ctx context.Context, name string, replicas int, leaderZone *string, quota *uint64) (shard.Keyspace, error) {
+// Settings has the settings of a keyspace that change in place. Zero fields stay as they are.
+type Settings struct {
+	Replicas   int // the catalog's leader then plans the changes, one member of a group at a time
+	LeaderZone *string
+	Quota      *uint64
+	W          store.W
+	ReadOnly   *bool
+}
+
+// AlterKeyspace records settings of a keyspace.
+func (c *Catalog) AlterKeyspace(ctx context.Context, name string, s Settings) (shard.Keyspace, error) {
 	return c.changeKeyspace(ctx, name, func(k *shard.Keyspace) (bool, error) {
+		if err := c.checkSettings(ctx, *k, s); err != nil {
+			return false, err
+		}
 		before := *k
-		if replicas != 0 || leaderZone == nil && quota == nil {
-			if err := c.checkAlter(*k, replicas); err != nil {
-				return false, err
-			}
-			k.Replicas = replicas
-		}
-		if leaderZone != nil {
-			if err := c.checkLeaderZone(ctx, name, k.Mode, *leaderZone); err != nil {
-				return false, err
-			}
-			k.LeaderZone = *leaderZone
-		}
-		if quota != nil {
-			if err := c.checkQuota(ctx, *quota); err != nil {
-				return false, err
-			}
-			k.Quota = *quota
-		}
-		return k.Replicas != before.Replicas || k.LeaderZone != before.LeaderZone || k.Quota != before.Quota, nil
+		k.Replicas, k.W = cmp.Or(s.Replicas, k.Replicas), cmp.Or(s.W, k.W)
+		k.LeaderZone, k.Quota, k.ReadOnly = *cmp.Or(s.LeaderZone, &k.LeaderZone), *cmp.Or(s.Quota, &k.Quota), *cmp.Or(s.ReadOnly, &k.ReadOnly)
+		return !reflect.DeepEqual(*k, before), nil
 	})
+}
+
+func (c *Catalog) checkSettings(ctx context.Context, k shard.Keyspace, s Settings) (err error) {
+	if s.Replicas != 0 || s == (Settings{}) {
+		err = c.checkAlter(k, s.Replicas)
+	}
+	if err == nil && s.LeaderZone != nil {
+		err = c.checkLeaderZone(ctx, k.Name, k.Mode, *s.LeaderZone)
+	}
+	if err == nil && s.Quota != nil {
+		err = c.checkQuota(ctx, *s.Quota)
+	}
+	if err != nil || s.W == store.WDefault && s.ReadOnly == nil {
+		return err
+	}
+	if s.W != store.WDefault && k.Mode == store.CP {
+		return &store.Error{Code: store.Unsupported, Keyspace: k.Name, Msg: "w belongs to ap keyspaces: cp always writes to a majority", Try: "--mode ap together with --w"}
+	}
+	if allowed, err := c.Allows(ctx, clusterversion.Migrations); err != nil || allowed {
+		return err
+	}
+	return clusterversion.Migrations.Refusal()
 }
 
 // changeKeyspace passes the record of a keyspace to change, and writes it if change returns true. It
@@ -268,21 +285,21 @@ func (c *Catalog) DeleteKeyspace(ctx context.Context, name string) error {
 	if _, _, err := c.rawRecordOf(ctx, name); err != nil {
 		return err
 	}
-	if err := c.deleteRecord(ctx, backup.StagingName(name)); err != nil && !errors.Is(err, store.NoSuchKeyspace) {
+	if err := c.deleteRecord(ctx, backup.StagingName(name), 0); err != nil && !errors.Is(err, store.NoSuchKeyspace) {
 		return err
 	}
-	return c.deleteRecord(ctx, name)
+	return c.deleteRecord(ctx, name, 0)
 }
 
-func (c *Catalog) deleteRecord(ctx context.Context, name string) error {
-	var meant uint64
+// deleteRecord deletes the keyspace with the name if its ID is meant, or if that is 0.
+func (c *Catalog) deleteRecord(ctx context.Context, name string, meant uint64) error {
 	for attempt := range idAttempts { // moves of replicas change the record too
 		b, revision, err := c.rawRecordOf(ctx, name)
 		if err != nil {
 			return err
 		}
 		k, _ := decodeKeyspace(b) // a damaged record has the ID 0
-		if attempt > 0 && k.ID != meant {
+		if (attempt > 0 || meant != 0) && k.ID != meant {
 			return noSuch(name) // it was deleted, and another keyspace has the name now
 		}
 		meant = k.ID
@@ -390,6 +407,10 @@ func decodeKeyspace(b []byte) (shard.Keyspace, error) {
 		return shard.Keyspace{}, err
 	}
 	k := shard.Keyspace{ID: r.Id, Name: r.Name, Groups: r.Groups, Replicas: int(r.Replicas), FirstRevision: r.FirstRevision, LeaderZone: r.LeaderZone, Quota: r.QuotaBytes}
+	k.ReadOnly, k.OriginID = r.ReadOnly, r.OriginId
+	if r.SourceId != 0 {
+		k.Migration = &shard.Migration{SourceID: r.SourceId, Coordinator: r.Coordinator, SourcePaused: r.SourcePaused}
+	}
 	for _, g := range r.Placement {
 		k.Placement = append(k.Placement, g.Members)
 		k.Moves = append(k.Moves, shard.Move{
@@ -410,7 +431,10 @@ func decodeKeyspace(b []byte) (shard.Keyspace, error) {
 func encodeKeyspace(k shard.Keyspace) ([]byte, error) {
 	r := &logpb.CatalogKeyspace{
 		Id: k.ID, Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: uint32(k.Replicas), FirstRevision: k.FirstRevision,
-		LeaderZone: k.LeaderZone, QuotaBytes: k.Quota,
+		LeaderZone: k.LeaderZone, QuotaBytes: k.Quota, ReadOnly: k.ReadOnly, OriginId: k.OriginID,
+	}
+	if m := k.Migration; m != nil {
+		r.SourceId, r.Coordinator, r.SourcePaused = m.SourceID, m.Coordinator, m.SourcePaused
 	}
 	if k.Mode == store.AP {
 		r.Conflict, r.W, r.Durability = k.Policy.String(), k.W.String(), k.Durability.String()

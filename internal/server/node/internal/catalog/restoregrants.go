@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/internal/shard"
 )
 
 // The grants on a deleted keyspace stay in the records of their roles. They are dormant: they apply to nothing,
@@ -13,7 +14,7 @@ import (
 
 // dormant reports whether the keyspace of the grant was deleted.
 func (v *view) dormant(g auth.Grant) bool {
-	_, exists := v.KeyspaceByID(g.Keyspace)
+	exists := slices.ContainsFunc(v.Keyspaces, func(k shard.Keyspace) bool { return k.Origin() == g.Keyspace })
 	return g.Keyspace != 0 && !exists
 }
 

@@ -159,7 +159,7 @@ func (c *Catalog) Grant(ctx context.Context, role, keyspace, prefix string, righ
 		if err != nil {
 			return err
 		}
-		g.Keyspace = k.ID
+		g.Keyspace = k.Origin()
 	}
 	t := c.view.Load().access
 	return c.update(ctx, rolePrefix+role, func(old []byte) ([]byte, error) {

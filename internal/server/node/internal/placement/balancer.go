@@ -153,6 +153,8 @@ func (b *balancerTerm) obstacle(t shard.Topology, statuses map[string]*kvpb.Stat
 		return "links are cut or slowed on purpose"
 	case len(shard.Repair(t, func(string) bool { return true })) > 0:
 		return "groups are being repaired"
+	case slices.ContainsFunc(t.Keyspaces, func(k shard.Keyspace) bool { return k.Migration != nil }):
+		return "the groups or the mode of a keyspace are being changed"
 	case time.Since(b.steadySince) < steadyTime:
 		return "the nodes have just changed"
 	}

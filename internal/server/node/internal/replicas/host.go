@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/server/node/internal/stage"
 	"github.com/dialkv/dialkv/internal/server/rpc"
@@ -51,6 +52,8 @@ type Config struct {
 
 	// Manage runs beside each open replica, except that of the catalog, until ctx ends.
 	Manage func(ctx context.Context, id store.GroupID, r Replica)
+	// Gate returns which writes the ap replicas of a keyspace accept now.
+	Gate func(keyspace uint64) logpb.Gate
 	// Changed is called when a replica was opened, has become ready, or has another leader.
 	Changed  func()
 	Counters *Counters

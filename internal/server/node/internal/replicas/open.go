@@ -7,8 +7,10 @@ import (
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/observe/telemetry"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -21,6 +23,7 @@ import (
 type Replica interface {
 	rpc.Replica
 	rpc.PeerReplica
+	keycopy.Replica
 	Peek(key string) ([]store.Item, error)
 	Size() uint64
 	inspect(id store.GroupID, key string) (*kvpb.InspectResponse, error)
@@ -99,6 +102,7 @@ func (h *Host) openReplica(id store.GroupID, k shard.Keyspace, p *pacer) (Replic
 		Policy: k.Policy, W: k.W, Durability: k.Durability,
 		ManyGroupDeps: func() bool { return h.cfg.Version.Allows(clusterversion.Floor) },
 		CompactActors: func() bool { return h.cfg.Version.Allows(clusterversion.CompactActors) },
+		Gate:          func() logpb.Gate { return h.cfg.Gate(id.Keyspace) },
 		Engine:        h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id), p}, Clock: h.cfg.Clock,
 		LogBytes: h.cfg.CausalLog, Recent: h.cfg.Recent, Rounds: &h.rounds, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 	}

@@ -11,7 +11,9 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
@@ -48,10 +50,10 @@ func New(cfg Config) *View {
 // Get returns the topology of the last Refresh. It never waits.
 func (v *View) Get() shard.Topology { return *v.current.Load() }
 
-// Keyspace returns a keyspace by its ID or name. Only nodes may use the catalog's own.
+// Keyspace returns a keyspace by its ID or name, and waits while a migration has paused it. Only nodes may use the catalog's own.
 func (v *View) Keyspace(ctx context.Context, id uint64, name string) (shard.Keyspace, error) {
 	if id != store.CatalogKeyspace && name != store.CatalogName {
-		return v.cfg.Catalog.Keyspace(ctx, id, name)
+		return v.awaitUnpaused(ctx, id, name)
 	}
 	if p, ok := peer.FromContext(ctx); ok && p.Addr.String() == link.Client {
 		return shard.Keyspace{}, &store.Error{
@@ -60,6 +62,30 @@ func (v *View) Keyspace(ctx context.Context, id uint64, name string) (shard.Keys
 		}
 	}
 	return v.System(), nil
+}
+
+// awaitUnpaused returns a keyspace once it is not paused. After a switch, Get also has the new keyspace by then.
+func (v *View) awaitUnpaused(ctx context.Context, id uint64, name string) (shard.Keyspace, error) {
+	for {
+		next := v.cfg.Catalog.Next()
+		k, err := v.cfg.Catalog.Keyspace(ctx, id, name)
+		switch {
+		case err != nil:
+			return k, err
+		case k.Migration != nil && k.Name == name:
+			return k, &store.Error{Code: store.Invalid, Keyspace: name, Msg: "the keyspace is an unfinished copy of another one"}
+		case !k.Paused:
+			if id == 0 && k.OriginID != 0 && v.Get().Revision < v.cfg.Catalog.Topology().Revision {
+				v.Refresh()
+			}
+			return k, nil
+		}
+		select {
+		case <-next:
+		case <-ctx.Done():
+			return k, keycopy.Rejection(logpb.Gate_GATE_PAUSED)
+		}
+	}
 }
 
 // Follow updates the topology whenever the catalog changes, until ctx ends. It does not wait for

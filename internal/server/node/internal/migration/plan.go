@@ -1,0 +1,98 @@
+package migration
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/revision"
+	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+// spaceFactor is the disk space of a new replica for each byte of its data, which is also in its log for a while.
+const spaceFactor = 2
+
+var errNoCatalog = &store.Error{Code: store.Unavailable, Msg: "this node cannot reach the catalog's majority", Try: "kvctl cluster status"}
+
+// newJob checks a request and places the new groups.
+func (s *Service) newJob(ctx context.Context, r *kvpb.MigrateRequest) (_ *job, err error) {
+	if err := store.CheckName("keyspace", r.GetName()); err != nil {
+		return nil, err
+	}
+	if !s.cfg.Catalog.Sync(ctx) {
+		return nil, errNoCatalog
+	}
+	j := &job{Service: s, topology: s.cfg.Catalog.Topology(), progress: progress{newPhase: make(chan struct{}, 1)}}
+	if !j.topology.Version.Allows(clusterversion.Migrations) {
+		return nil, clusterversion.Migrations.Refusal()
+	}
+	if j.source, err = s.cfg.Catalog.Keyspace(ctx, 0, r.GetName()); err != nil {
+		return nil, err
+	}
+	if backup.IsStaging(r.GetName()) {
+		return nil, &store.Error{Code: store.Invalid, Msg: "the keyspace is an unfinished copy of another one"}
+	}
+	if other, _ := j.topology.Keyspace(backup.MigrationName(r.GetName())); other.Migration != nil {
+		return nil, inProgress(other.Name, other.Migration.Coordinator)
+	}
+	mode, err := store.ParseMode(cmp.Or(r.GetMode(), j.source.Mode.String()))
+	if err != nil {
+		return nil, err
+	}
+	w, err := store.ParseW(r.GetW())
+	if err != nil {
+		return nil, err
+	}
+	j.statuses = s.cfg.Peers.Statuses(ctx, catalog.NodeNames(j.topology))
+	alive := func(node string) bool { return j.statuses[node] != nil }
+	j.target, err = catalog.PlanMigration(j.topology, j.source, mode, cmp.Or(r.GetGroups(), j.source.Groups), w, alive)
+	return j, err
+}
+
+// plan checks that the source can be migrated now, and estimates the space that this takes.
+func (j *job) plan(ctx context.Context) (*kvpb.MigrationPlan, error) {
+	ctx, cancel := context.WithTimeout(ctx, confirmWait)
+	defer cancel()
+	state, err := j.confirmSource(ctx)
+	if err != nil {
+		return nil, err
+	}
+	j.target.FirstRevision = revision.After(max(state.revision, j.source.FirstRevision), j.cfg.Catalog.Clock())
+	plan := &kvpb.MigrationPlan{From: protocol.ToKeyspace(j.source), To: protocol.ToKeyspace(j.target), SizeBytes: state.size}
+	if j.target.Durability == store.Memory {
+		return plan, nil
+	}
+	groups := make(map[string]uint64)
+	for _, node := range slices.Concat(j.target.Placement...) {
+		groups[node]++
+	}
+	for _, node := range slices.Sorted(maps.Keys(groups)) {
+		space := &kvpb.MigrationSpace{Node: node, NeededBytes: spaceFactor * state.size * groups[node] / uint64(j.target.Groups)}
+		if disk := j.statuses[node].GetDisk(); disk != nil {
+			space.AvailableBytes = new(disk.GetRoom())
+		}
+		plan.Space = append(plan.Space, space)
+	}
+	return plan, nil
+}
+
+func checkSpace(plan *kvpb.MigrationPlan) error {
+	for _, s := range plan.Space {
+		if s.AvailableBytes != nil && s.GetAvailableBytes() < s.NeededBytes {
+			return advice.Format("%v", advice.Room(s.Node)).On(&store.Error{
+				Code: store.QuotaExceeded, Node: s.Node,
+				Msg: fmt.Sprintf("the copy needs %s of disk space, and %s are available", format.RoundSize(s.NeededBytes), format.RoundSize(s.GetAvailableBytes())),
+			})
+		}
+	}
+	return nil
+}

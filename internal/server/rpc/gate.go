@@ -1,0 +1,44 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/keycopy"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/storeerr"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/store"
+)
+
+// gatePause is the first wait of a write whose replica is paused although the node's catalog does not say so. It doubles.
+const gatePause = 5 * time.Millisecond
+
+// writeThroughGate is writeWithDeps, but waits while the replica is paused for a migration (ADR 0027).
+func (s *kv) writeThroughGate(ctx context.Context, at *place, c store.Command, deps token.Deps) (store.Result, error) {
+	for pause := gatePause; ; pause *= 2 {
+		result, err := s.writeWithDeps(ctx, at, c, deps)
+		switch {
+		case errors.Is(err, store.ReadOnly):
+			e := storeerr.Copy(err)
+			e.Try = "kvctl keyspace alter " + at.keyspace.Name + " --read-only=false"
+			return store.Result{}, e
+		case !errors.Is(err, keycopy.Paused):
+			return result, err
+		case sleep.For(ctx, pause) != nil:
+			return store.Result{}, err
+		}
+		if _, err := s.node.Keyspace(ctx, at.keyspace.ID, at.keyspace.Name); err != nil {
+			return store.Result{}, err
+		}
+	}
+}
+
+// fromBeforeMigration returns the error for a context or a position of the keyspace's earlier groups.
+func fromBeforeMigration(code store.Code, what, try string) error {
+	return &store.Error{
+		Code: code, Reason: store.KeyspaceMigrated, Try: try,
+		Msg: "the " + what + " is from before a change of the keyspace's groups or mode",
+	}
+}
