@@ -3,6 +3,8 @@ package setup
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -11,10 +13,10 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
@@ -40,6 +42,8 @@ type keyspaceJSON struct {
 	LeaderZone string            `json:"leader_zone,omitempty"`
 	Size       *uint64           `json:"size_bytes,omitempty"` // absent unless the size of every group is known
 	Quota      uint64            `json:"quota_bytes,omitempty"`
+	ReadOnly   bool              `json:"read_only,omitempty"`
+	Staging    bool              `json:"staging,omitempty"` // a migration or a restore is filling it
 	Replicas   int               `json:"replicas"`
 	Groups     []groupMembers    `json:"groups"`
 	PACELC     map[string]string `json:"pacelc"` // by level
@@ -53,6 +57,7 @@ type groupMembers struct {
 
 func keyspaceOf(k shard.Keyspace) keyspaceJSON {
 	out := keyspaceJSON{ID: k.ID, Name: k.Name, Mode: k.Mode.String(), LeaderZone: k.LeaderZone, Quota: k.Quota, PACELC: map[string]string{}}
+	out.ReadOnly, out.Staging = k.ReadOnly, backup.IsStaging(k.Name)
 	if k.Mode == store.AP {
 		out.Conflict, out.W, out.Durability = k.Policy.String(), k.W.String(), k.Durability.String()
 	}
@@ -120,7 +125,7 @@ func (cs *Commands) createCommand() *cobra.Command {
 				return err
 			}
 			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
-				if err := checkSettings(ctx, c, r.LeaderZone != "", quota != 0); err != nil {
+				if err := checkFeatures(ctx, c, features{clusterversion.LeaderZone: r.LeaderZone != "", clusterversion.Quotas: quota != 0}); err != nil {
 					return err
 				}
 				k, err := target.CreateKeyspace(ctx, c, &r)
@@ -134,7 +139,7 @@ func (cs *Commands) createCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&r.Mode, "mode", "", "cp (Raft, linearizable) or ap (always writable, causal)")
 	f.IntVar(&replicas, "replicas", 0, "nodes that hold each group (default: all, at most 5)")
-	f.IntVar(&groups, "groups", 1, "shards; can be changed only by kvctl export and import")
+	f.IntVar(&groups, "groups", 1, "shards; kvctl keyspace alter changes their number")
 	f.Var(&quota, "quota", quotaUsage)
 	f.StringVar(&r.LeaderZone, "leader-zone", "", "cp: the zone (kvnode --zone) that leaders prefer")
 	f.StringVar(&r.Conflict, "conflict", "", "ap: "+strings.Join(store.PolicyNames, ", ")+" (default lww)")
@@ -167,19 +172,23 @@ func checkCreate(cmd *cobra.Command, r *kvpb.CreateKeyspaceRequest, replicas, gr
 	return nil
 }
 
-// checkSettings returns Unsupported if the cluster may have nodes that would ignore the leader zone or the quota of a request.
-func checkSettings(ctx context.Context, c localcluster.Cluster, hasZone, hasQuota bool) error {
-	if !hasZone && !hasQuota {
+// features says which features a request uses.
+type features map[clusterversion.Feature]bool
+
+// checkFeatures returns Unsupported if the cluster may have nodes that would ignore a part of a request.
+func checkFeatures(ctx context.Context, c localcluster.Cluster, uses features) error {
+	used := slices.DeleteFunc(slices.Sorted(maps.Keys(uses)), func(f clusterversion.Feature) bool { return !uses[f] })
+	if len(used) == 0 {
 		return nil
 	}
 	t, err := target.Topology(ctx, c)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case hasZone && !t.Version.Allows(clusterversion.LeaderZone):
-		return clusterversion.LeaderZone.Refusal()
-	case hasQuota && !t.Version.Allows(clusterversion.Quotas):
-		return clusterversion.Quotas.Refusal()
+	}
+	for _, f := range used {
+		if !t.Version.Allows(f) {
+			return f.Refusal()
+		}
 	}
 	return nil
 }
@@ -195,6 +204,9 @@ func (cs *Commands) created(k shard.Keyspace) {
 	cs.printLeaderZone(k)
 	if k.Quota != 0 {
 		fmt.Fprintf(cs.ui.Out, "its quota is %s\n", format.RoundSize(k.Quota))
+	}
+	if k.ReadOnly {
+		fmt.Fprintln(cs.ui.Out, "it is read-only")
 	}
 	if k.Mode == store.CP && len(k.Members(0)) == 2 {
 		fmt.Fprintln(cs.ui.Out, "with two replicas every write needs both; with three, one may fail")
@@ -249,7 +261,25 @@ func (cs *Commands) keyspaceTable(list []keyspaceJSON) {
 			sizeCell(k.Size), format.Dash(quota),
 		})
 	}
+	if slices.ContainsFunc(list, func(k keyspaceJSON) bool { return k.state() != writable }) {
+		rows[0] = append(rows[0], "STATE")
+		for i, k := range list {
+			rows[i+1] = append(rows[i+1], k.state())
+		}
+	}
 	cs.ui.Table(rows)
+}
+
+const writable = "writable"
+
+func (k keyspaceJSON) state() string {
+	switch {
+	case k.Staging:
+		return "unfinished copy"
+	case k.ReadOnly:
+		return "read-only"
+	}
+	return writable
 }
 
 func (cs *Commands) keyspaceShowCommand() *cobra.Command {
@@ -330,57 +360,4 @@ func awaitGone(ctx context.Context, c localcluster.Cluster, keyspace string) {
 			return
 		}
 	}
-}
-
-func (cs *Commands) alterCommand() *cobra.Command {
-	var replicas int
-	var zone string
-	var quota format.Size
-	var patience time.Duration
-	cmd := &cobra.Command{
-		Use: "alter NAME", Short: "change the number of replicas, the quota or the leader zone of a keyspace", Args: cli.RangeArgs(1, 1),
-		Example: `  kvctl keyspace alter orders --replicas 5
-  kvctl keyspace alter orders --quota 10GiB
-  kvctl keyspace alter orders --leader-zone eu-west
-  kvctl keyspace alter orders --leader-zone=`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			r := &kvpb.AlterKeyspaceRequest{Name: args[0], Replicas: uint32(replicas)}
-			if cmd.Flags().Changed("leader-zone") {
-				r.LeaderZone = &zone
-			}
-			if cmd.Flags().Changed("quota") {
-				r.QuotaBytes = new(uint64(quota))
-			}
-			switch resize := cmd.Flags().Changed("replicas"); {
-			case !resize && r.LeaderZone == nil && r.QuotaBytes == nil:
-				return cli.Invalid("nothing to change", "--replicas 3, --quota 10GiB, or --leader-zone ZONE")
-			case resize && replicas < 1:
-				return &store.Error{Code: store.Invalid, Keyspace: args[0], Msg: fmt.Sprintf("%d replicas: there must be at least 1", replicas), Try: "--replicas 3"}
-			}
-			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
-				if err := checkSettings(ctx, c, r.LeaderZone != nil, r.QuotaBytes != nil); err != nil {
-					return err
-				}
-				resp, err := target.CallAny(ctx, c, kvpb.AdminClient.AlterKeyspace, r)
-				if err != nil {
-					return err
-				}
-				k, err := protocol.FromKeyspace(resp.GetKeyspace())
-				if err != nil {
-					return err
-				}
-				if r.Replicas > 0 { // the other settings may be changed while nodes are down
-					if err := target.AwaitServing(ctx, c, k); err != nil {
-						return err
-					}
-				}
-				return cs.ui.Show(keyspaceOf(k), func() { cs.created(k) })
-			})
-		},
-	}
-	cmd.Flags().IntVar(&replicas, "replicas", 0, "number of replicas of each group")
-	cmd.Flags().Var(&quota, "quota", quotaUsage)
-	cmd.Flags().StringVar(&zone, "leader-zone", "", "cp: the zone (kvnode --zone) that leaders prefer; empty for none")
-	cmd.Flags().DurationVar(&patience, "timeout", time.Minute, "how long to wait; the change continues after that")
-	return cmd
 }

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"context"
 	"strings"
 	"testing"
 
@@ -36,7 +37,7 @@ func TestLeaderZoneFlag(t *testing.T) {
 			{"alter ks --replicas 1", "z2", ""},
 			{"alter ks --leader-zone=", "", ""},
 		} {
-			out, code := runKeyspace(t, c, step.line)
+			out, code := runKeyspace(t.Context(), c, step.line)
 			_, rest, _ := strings.Cut(out, "leaders prefer the zone ")
 			if zone, _, _ := strings.Cut(rest, "\n"); zone != step.zone || code != step.code {
 				t.Errorf("%s: error %q, output\n%s", step.line, code, out)
@@ -46,7 +47,7 @@ func TestLeaderZoneFlag(t *testing.T) {
 }
 
 // runKeyspace runs a command of kvctl keyspace, and returns its output and the code of its error.
-func runKeyspace(t *testing.T, c *localcluster.Memory, line string) (string, store.Code) {
+func runKeyspace(ctx context.Context, c localcluster.Cluster, line string) (string, store.Code) {
 	var out strings.Builder
 	ui := &cli.Console{Out: &out, Err: &out, Getenv: func(string) string { return "" }}
 	selector := target.NewSelector(ui.Getenv)
@@ -55,8 +56,9 @@ func runKeyspace(t *testing.T, c *localcluster.Memory, line string) (string, sto
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	cmd.SetArgs(strings.Fields(line))
 	var code store.Code
-	if err := cmd.ExecuteContext(t.Context()); err != nil {
+	if err := cmd.ExecuteContext(ctx); err != nil {
 		code = store.AsError(err).Code
+		ui.Report(err)
 	}
 	return out.String(), code
 }
@@ -69,7 +71,7 @@ func TestQuotaFlagAndSizes(t *testing.T) {
 		}
 		defer c.Close()
 		want := func(line, text string) {
-			if out, code := runKeyspace(t, c, line); code != "" || !strings.Contains(strings.Join(strings.Fields(out), " "), text) {
+			if out, code := runKeyspace(t.Context(), c, line); code != "" || !strings.Contains(strings.Join(strings.Fields(out), " "), text) {
 				t.Errorf("%s: error %q, want %q in\n%s", line, code, text, out)
 			}
 		}

@@ -161,7 +161,7 @@ func Topology(ctx context.Context, c localcluster.Cluster) (shard.Topology, erro
 // OnAnyNode calls ask with one node after another until one succeeds, or fails with an error other
 // than Unavailable and NotLeader. It returns the last result.
 func OnAnyNode(ctx context.Context, c localcluster.Cluster, ask func(kvpb.AdminClient) error) error {
-	last := noneAnswers(c)
+	last := NoneAnswers(c)
 	for _, n := range ReportedState(ctx, c).Nodes {
 		if n.Status == nil {
 			continue
@@ -181,9 +181,9 @@ func OnAnyNode(ctx context.Context, c localcluster.Cluster, ask func(kvpb.AdminC
 	return last
 }
 
-// noneAnswers returns the error of a cluster whose nodes are all silent. If a seed has answered before, it may be
+// NoneAnswers returns the error of a cluster whose nodes are all silent. If a seed has answered before, it may be
 // a balancer or a tunnel, so the error names the addresses that kvctl needs.
-func noneAnswers(c localcluster.Cluster) error {
+func NoneAnswers(c localcluster.Cluster) error {
 	r, ok := c.(*remote)
 	if !ok {
 		return &store.Error{Code: store.Unavailable, Msg: "no node answers", Try: "kvctl cluster status, kvctl cluster start"}
