@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/backup/archive"
+	"github.com/dialkv/dialkv/internal/backup/filekind"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -115,7 +116,11 @@ func VerifyBackup(in io.Reader) (Backup, error) {
 }
 
 func verifyBackup(in io.Reader) (*logpb.BackupManifest, Backup, error) {
-	m, size, err := archive.Verify(in)
+	var head filekind.Head
+	m, size, err := archive.Verify(io.TeeReader(in, &head))
+	if other := filekind.Of(head).InsteadOf(filekind.Backup); other != nil && errors.Is(err, archive.ErrNoBackup) {
+		return nil, Backup{}, other
+	}
 	if err != nil {
 		return nil, Backup{}, unreadableBackup(err)
 	}
@@ -126,7 +131,7 @@ func verifyBackup(in io.Reader) (*logpb.BackupManifest, Backup, error) {
 func unreadableBackup(err error) error {
 	switch {
 	case errors.Is(err, archive.ErrNoBackup):
-		return invalid(err.Error(), "a file of kvctl backup save; kvctl snapshot reads the snapshot of one keyspace")
+		return invalid(err.Error(), "a file of kvctl backup save")
 	case errors.Is(err, archive.ErrVersion):
 		return &store.Error{Code: store.Unsupported, Msg: err.Error(), Try: "the release that has saved it"}
 	case errors.Is(err, backup.ErrDamaged):

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/backup/filekind"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -68,11 +68,15 @@ func (k *Keyspace) Save(ctx context.Context, out io.Writer, opts ...Option) erro
 
 // VerifySnapshot reads what Save wrote to its last checksum, and says what it holds. It
 // asks no cluster. Corrupt says that something is damaged or missing, and in which group;
-// Denied that in could not be read.
+// Invalid that in is another kind of file, such as a backup; Denied that in could not be read.
 func VerifySnapshot(in io.Reader) (Snapshot, error) {
-	saved, err := backup.Inspect(bufio.NewReader(in))
+	var head filekind.Head
+	saved, err := backup.Inspect(io.TeeReader(in, &head))
 	switch {
 	case errors.Is(err, backup.ErrDamaged):
+		if other := filekind.Of(head).InsteadOf(filekind.Snapshot); other != nil {
+			return saved, other
+		}
 		return saved, &store.Error{Code: store.Corrupt, Msg: "the snapshot is damaged", Cause: err, Try: "another one; this one is not restored, not even in part"}
 	case err != nil:
 		return saved, fileError("the snapshot cannot be read", err)

@@ -46,3 +46,27 @@ func TestSnapshotUsesStandardStreamsForADash(t *testing.T) {
 	kvctl(t, c, 0, "snapshot", "save", "orders", "f", "--overwrite")
 	kvctl(t, c, 0, "snapshot", "restore", "f", "--yes")
 }
+
+func TestFileOfAnotherCommandIsRecognized(t *testing.T) {
+	c := inMemory(t, 1)
+	kvctl(t, c, 0, "put", "orders/1", "paid")
+	files := map[string]string{"gunzip": "\x1f\x8b\x08\x00", "zstd -dc": "\x28\xb5\x2f\xfd\x00"} // by the command that reads them
+	files["kvctl backup"], _ = piped(t, c, 0, "", "backup save -")
+	files["kvctl snapshot"], _ = piped(t, c, 0, "", "snapshot save orders -")
+	files["kvctl import"], _ = piped(t, c, 0, "", "export orders")
+	for _, line := range []string{"backup verify -", "backup restore -", "snapshot verify -", "snapshot restore - --yes", "import orders -"} {
+		for reader, file := range files {
+			if strings.HasPrefix("kvctl "+line, reader) {
+				continue
+			}
+			if _, said := piped(t, c, 2, file, line); !strings.Contains(said, reader) || strings.Contains(said, "damaged") {
+				t.Errorf("%s says of a file for %s: %s", line, reader, said)
+			}
+		}
+	}
+	for _, command := range []string{"backup", "snapshot"} {
+		for n := range 20 { // a truncated file is damaged, even if the rest looks like text
+			piped(t, c, 1, files["kvctl "+command][:n], command+" verify -")
+		}
+	}
+}

@@ -11,6 +11,8 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/encoding/unicode/utf32"
+
+	"github.com/dialkv/dialkv/internal/backup/filekind"
 )
 
 const (
@@ -54,6 +56,9 @@ func (f *File) detectEncoding(name string) (certain bool, err error) {
 		if bytes.HasPrefix(head, []byte(b.prefix)) {
 			return false, invalid(b.try, "the file is %s", b.name)
 		}
+	}
+	if err := filekind.Of(head).InsteadOf(filekind.Text); err != nil {
+		return false, err
 	}
 	for _, m := range marks {
 		if bytes.HasPrefix(head, []byte(m.prefix)) {
