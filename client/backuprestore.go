@@ -36,6 +36,9 @@ const (
 type RestoreConfig struct {
 	// Keyspaces are the names of the keyspaces to restore; all if it is empty.
 	Keyspaces []string
+	// As is another name for the one keyspace in Keyspaces, which is then restored next to the original. The
+	// copy gets none of the original's grants. As implies SkipUsers.
+	As string
 	// SkipUsers leaves out the saved users and roles.
 	SkipUsers bool
 	// Groups is the number of groups of each keyspace; as saved if zero. With another number the rows of
@@ -46,6 +49,19 @@ type RestoreConfig struct {
 	Replicas uint32
 	// Progress, if set, is called whenever data has moved. It delays the work.
 	Progress func(BackupProgress)
+}
+
+// checkAs returns Invalid if As is set and cannot be used.
+func (cfg RestoreConfig) checkAs() error {
+	switch {
+	case cfg.As == "":
+		return nil
+	case len(cfg.Keyspaces) != 1:
+		return invalid(fmt.Sprintf("another name needs exactly one keyspace, and %d are named", len(cfg.Keyspaces)), "one restore for each keyspace")
+	case backup.IsStaging(cfg.As):
+		return invalid("the name "+cfg.As+" is reserved for unfinished restores", "another name")
+	}
+	return store.CheckName("keyspace", cfg.As)
 }
 
 // RestoredBackup is the result of RestoreBackup.
@@ -60,6 +76,7 @@ type RestoredBackup struct {
 // RestoredKeyspace describes a keyspace that a restore has completed.
 type RestoredKeyspace struct {
 	Saved            SavedKeyspace
+	Name             string // in this cluster
 	Groups, Replicas uint32 // in this cluster; zero with Earlier
 	LeaderZone       string // as saved; "" if this cluster lacks the zone or cluster version 5, and with Earlier
 	Quota            uint64 // as saved; 0 below cluster version 5, and with Earlier
@@ -107,6 +124,9 @@ type backupRestorer struct {
 }
 
 func (r *backupRestorer) restore(ctx context.Context) error {
+	if err := r.cfg.checkAs(); err != nil {
+		return err
+	}
 	m, err := r.verify()
 	if err != nil {
 		return err
@@ -116,12 +136,12 @@ func (r *backupRestorer) restore(ctx context.Context) error {
 		return err
 	}
 	r.access = savedAccess(m)
-	request, begun := &kvpb.BeginRestoreRequest{Backup: m.Id, DefaultKeyspace: savedDefault(m)}, new(kvpb.BeginRestoreResponse)
-	if !r.cfg.SkipUsers && len(r.access.Users) > 0 {
+	request, begun := &kvpb.BeginRestoreRequest{Backup: r.source(), DefaultKeyspace: savedDefault(m)}, new(kvpb.BeginRestoreResponse)
+	if !r.cfg.SkipUsers && r.cfg.As == "" && len(r.access.Users) > 0 {
 		request.Access = r.access
 	}
 	for _, k := range chosen {
-		request.Keyspaces = append(request.Keyspaces, k.Name)
+		request.Keyspaces = append(request.Keyspaces, r.nameOf(k))
 		r.meter.Groups += int(cmp.Or(r.cfg.Groups, k.Groups))
 	}
 	if err := r.nodes.catalog(ctx, kvpb.Backup_BeginRestore_FullMethodName, request, begun); err != nil {
@@ -136,6 +156,21 @@ func (r *backupRestorer) restore(ctx context.Context) error {
 		return nil
 	}
 	return r.restoreUsers(ctx)
+}
+
+// nameOf returns the name that a saved keyspace gets in this cluster.
+func (r *backupRestorer) nameOf(k *logpb.BackupKeyspace) string { return cmp.Or(r.cfg.As, k.Name) }
+
+// renames reports whether the keyspace gets another name than the saved one.
+func (r *backupRestorer) renames() bool { return r.cfg.As != "" && r.cfg.As != r.cfg.Keyspaces[0] }
+
+// source returns what the catalog records as the origin of the restored keyspaces. That of a renamed keyspace
+// includes its saved name, so that a later restore does not take it for another keyspace of the same backup.
+func (r *backupRestorer) source() string {
+	if r.renames() {
+		return r.done.Backup.ID + "/" + r.cfg.Keyspaces[0]
+	}
+	return r.done.Backup.ID
 }
 
 // savedDefault returns database 0 of Redis in a backup, which releases up to 90affe61 do not save.
@@ -177,12 +212,12 @@ func (r *backupRestorer) verify() (m *logpb.BackupManifest, err error) {
 
 // restoreKeyspace restores a keyspace, unless an earlier restore has, and adds it to the result.
 func (r *backupRestorer) restoreKeyspace(ctx context.Context, k *logpb.BackupKeyspace, saved SavedKeyspace, begun *kvpb.BeginRestoreResponse) error {
-	cfg := saved.KeyspaceConfig
-	cfg.Name, cfg.Groups, cfg.Replicas = backup.StagingName(k.Name), cmp.Or(r.cfg.Groups, k.Groups), cmp.Or(r.cfg.Replicas, min(k.Replicas, begun.Nodes))
-	r.meter.Keyspace = k.Name
-	if slices.Contains(begun.Restored, k.Name) {
+	cfg, name := saved.KeyspaceConfig, r.nameOf(k)
+	cfg.Name, cfg.Groups, cfg.Replicas = backup.StagingName(name), cmp.Or(r.cfg.Groups, k.Groups), cmp.Or(r.cfg.Replicas, min(k.Replicas, begun.Nodes))
+	r.meter.Keyspace = name
+	if slices.Contains(begun.Restored, name) {
 		r.meter.add(0, int(cfg.Groups))
-		r.done.Keyspaces = append(r.done.Keyspaces, RestoredKeyspace{Saved: saved, Earlier: true})
+		r.done.Keyspaces = append(r.done.Keyspaces, RestoredKeyspace{Saved: saved, Name: name, Earlier: true})
 		return nil
 	}
 	if t := r.c.router.Topology(); !t.Version.Allows(clusterversion.LeaderZone) || !slices.Contains(t.Zones(), cfg.LeaderZone) {
@@ -196,7 +231,7 @@ func (r *backupRestorer) restoreKeyspace(ctx context.Context, k *logpb.BackupKey
 		clamped, err := r.stageAndPublish(ctx, k, cfg)
 		if err == nil {
 			r.done.Keyspaces = append(r.done.Keyspaces, RestoredKeyspace{
-				Saved: saved, Groups: cfg.Groups, Replicas: cfg.Replicas, LeaderZone: cfg.LeaderZone, Quota: cfg.Quota, Clamped: clamped,
+				Saved: saved, Name: name, Groups: cfg.Groups, Replicas: cfg.Replicas, LeaderZone: cfg.LeaderZone, Quota: cfg.Quota, Clamped: clamped,
 			})
 		}
 		if !errors.Is(err, errPartlyFilled) || attempt == stagingAttempts || ctx.Err() != nil {
@@ -207,25 +242,26 @@ func (r *backupRestorer) restoreKeyspace(ctx context.Context, k *logpb.BackupKey
 
 var errPartlyFilled = errors.New("the transfer broke off")
 
-// stageAndPublish creates the staging keyspace that cfg describes, fills it, and gives it the saved name.
+// stageAndPublish creates the staging keyspace that cfg describes, fills it, and gives it its name.
 func (r *backupRestorer) stageAndPublish(ctx context.Context, k *logpb.BackupKeyspace, cfg KeyspaceConfig) (clamped uint64, err error) {
+	name := r.nameOf(k)
 	staging, err := r.createStaging(ctx, cfg)
 	if err != nil {
 		e := storeerr.Copy(err)
-		e.Keyspace, e.Msg = k.Name, "the staging keyspace for "+k.Name+" cannot be created: "+e.Msg
+		e.Keyspace, e.Msg = name, "the staging keyspace for "+name+" cannot be created: "+e.Msg
 		return 0, e
 	}
 	if clamped, err = r.fill(ctx, k, staging, staging.Shards("")); err == nil {
-		request := &kvpb.PublishKeyspaceRequest{
-			Backup: r.done.Backup.ID, Name: k.Name, StagingId: staging.ID, SavedId: k.Id,
-			Access: &logpb.BackupAccess{Origin: r.access.Origin, Roles: r.access.Roles},
+		request := &kvpb.PublishKeyspaceRequest{Backup: r.source(), Name: name, StagingId: staging.ID, SavedId: k.Id}
+		if !r.renames() { // the saved grants on the new name were for other data
+			request.Access = &logpb.BackupAccess{Origin: r.access.Origin, Roles: r.access.Roles}
 		}
 		err = r.nodes.catalog(ctx, kvpb.Backup_PublishKeyspace_FullMethodName, request, new(kvpb.PublishKeyspaceResponse))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
 	defer cancel()
 	if err == nil {
-		_, _ = r.c.lookUp(ctx, k.Name) // later calls of this client fetch the topology otherwise
+		_, _ = r.c.lookUp(ctx, name) // later calls of this client fetch the topology otherwise
 	} else if now, failed := r.c.lookUp(ctx, staging.Name); failed == nil && now.ID == staging.ID {
 		_ = r.c.DeleteKeyspace(ctx, staging.Name) // the next restore deletes it otherwise
 	}

@@ -26,6 +26,7 @@ const transferPatience = 30 * time.Second
 type transferring struct {
 	access
 	allowStale bool
+	prefix     string // of an export
 }
 
 // addFlags adds the common flags. stale is the description of --allow-stale.
@@ -40,7 +41,7 @@ func (t *transferring) withKeyspace(ctx context.Context, name string, do func(*t
 		return err
 	}
 	return t.target.WithClient(ctx, "", func(c *client.Client) error {
-		k, err := transfer.Open(ctx, c, name, transfer.Options{Timeout: t.timeout, AllowStale: t.allowStale, Warn: t.warn})
+		k, err := transfer.Open(ctx, c, name, transfer.Options{Timeout: t.timeout, AllowStale: t.allowStale, Prefix: t.prefix, Warn: t.warn})
 		if err != nil {
 			return err
 		}
@@ -75,8 +76,12 @@ The export has every write that was acknowledged before it began. Each group is 
 instant. Without FILE, or with -, the lines go to standard output. A file appears whole or not at all.`,
 		Example: `  kvctl export orders orders.jsonl
   kvctl export orders | gzip >orders.jsonl.gz
-  kvctl export orders | kvctl import orders-16 -`,
+  kvctl export orders | kvctl import orders-16 -
+  kvctl export orders-old --prefix eu/ | kvctl import orders -`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("prefix") && t.prefix == "" { // an unset variable must not select all keys
+				return cli.Invalid("--prefix is empty", "the same without --prefix, for all keys")
+			}
 			out := exportedJSON{Outcome: store.OK, File: cli.StandardStream, Keyspace: args[0]}
 			if len(args) == 2 {
 				out.File = args[1]
@@ -94,6 +99,7 @@ instant. Without FILE, or with -, the lines go to standard output. A file appear
 		},
 	}
 	file.AddFlags(cmd)
+	cmd.Flags().StringVar(&t.prefix, "prefix", "", "export only the keys that begin with this")
 	t.addFlags(cmd, "ap: export although a replica does not answer; recent writes may be missing")
 	return cmd
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Export calls emit with a row for each key, in the order of the keys. It returns the first error of
+// Export calls emit with a row for each key with the Prefix, in key order. It returns the first error of
 // emit as it is.
 //
 // The rows include every write that was acknowledged before the call, unless AllowStale is set. Each
@@ -23,8 +23,12 @@ import (
 func (k *Keyspace) Export(ctx context.Context, emit func(rowfile.Row) error) error {
 	e := &export{Keyspace: k, session: k.client.NewSession(), emit: emit}
 	if k.info.Mode == store.AP && !k.AllowStale {
+		shards := k.info.Shards(k.Prefix)
 		err := k.eachGroup(ctx, func(ctx context.Context, shard uint32) error {
-			return k.catchUp(ctx, e.session, store.Query{Limit: 1, KeysOnly: true}, client.InGroup(shard))
+			if !slices.Contains(shards, shard) {
+				return nil
+			}
+			return k.catchUp(ctx, e.session, store.Query{Prefix: k.Prefix, Limit: 1, KeysOnly: true}, client.InGroup(shard))
 		})
 		if err != nil {
 			return withStaleHint(err, "again when all replicas run; or --allow-stale, which may miss recent writes")
@@ -65,7 +69,7 @@ func (e *export) callOptions(more ...client.Option) []client.Option {
 
 // scan emits the keys after the last one.
 func (e *export) scan(ctx context.Context) error {
-	scanner, err := e.handle.BeginScan(ctx, store.Query{Key: e.last}, e.callOptions()...)
+	scanner, err := e.handle.BeginScan(ctx, store.Query{Prefix: e.Prefix, Key: e.last}, e.callOptions()...)
 	if err != nil {
 		return err
 	}

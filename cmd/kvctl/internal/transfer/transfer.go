@@ -34,6 +34,8 @@ type Options struct {
 	Timeout time.Duration
 	// AllowStale goes on although a replica of an ap keyspace does not answer.
 	AllowStale bool
+	// Prefix limits an export to the keys that begin with it.
+	Prefix string
 	// Warn is called with a sentence about something that the user should know.
 	Warn func(text string)
 }
