@@ -169,3 +169,14 @@ func ExampleScanner_Revisions() {
 	fmt.Println(len(watches), "watches")
 	// Output: 4 watches
 }
+
+func ExampleScanner_Nodes() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	c := open(ctx)
+	defer c.Close()
+	scan, err := c.Keyspace("accounts").BeginScan(ctx, store.Query{Prefix: "{alice}/"})
+	check(err)
+	fmt.Println("read from", len(scan.Nodes()), "node") // a tag selects one group
+	// Output: read from 1 node
+}

@@ -59,6 +59,7 @@ func (k *Keyspace) Scan(ctx context.Context, q store.Query, opts ...Option) iter
 type Scanner struct {
 	scan      scan
 	yielded   int
+	nodes     []string
 	revisions map[uint32]uint64
 }
 
@@ -68,6 +69,9 @@ func (k *Keyspace) BeginScan(ctx context.Context, q store.Query, opts ...Option)
 	s := &Scanner{scan: scan{k: k, q: q, limit: q.Limit}}
 	if err := s.scan.begin(ctx, opts); err != nil {
 		return nil, err
+	}
+	for _, p := range s.scan.parts {
+		s.nodes = append(s.nodes, p.page.Proof.Node)
 	}
 	if s.scan.ks.Mode == store.CP {
 		s.revisions = make(map[uint32]uint64)
@@ -89,6 +93,9 @@ func (s *Scanner) Revision() uint64 {
 
 // Revisions returns the revision of each scanned cp group by its shard, as InGroup takes it.
 func (s *Scanner) Revisions() map[uint32]uint64 { return maps.Clone(s.revisions) }
+
+// Nodes returns the sorted names of the nodes whose replicas the scan shows, even if the range is empty.
+func (s *Scanner) Nodes() []string { return slices.Compact(slices.Sorted(slices.Values(s.nodes))) }
 
 // Items yields the items that it has not yielded before, as Scan does. If the caller ends the loop while
 // a page is being fetched, Items waits for that page, from which a later call continues.

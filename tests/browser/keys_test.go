@@ -75,7 +75,7 @@ func TestKeyIsFoundComparedAndEditedByKeyboard(t *testing.T) {
 	p.openEntry("1002")
 	p.waitText("#key-values", `  "total": 34.50`)
 	p.waitText("#key-agreement", "All 5 hold the same.")
-	p.waitText("#key-reach", "complete")
+	p.waitText("#key-reach", "is complete")
 	p.checkScreen("keys-2-found")
 
 	w.MustPost(t, "links", `{"do":"isolate","what":"n5"}`)
@@ -118,6 +118,26 @@ func TestKeyIsFoundComparedAndEditedByKeyboard(t *testing.T) {
 	p.save("#edit-save")
 	p.waitFor(`!document.querySelector("#key-list").textContent.includes("1002")`)
 	p.waitText("#key-changes", "deleted")
+	p.checkNoErrors()
+}
+
+func TestHistoryFollowsTheChosenReplica(t *testing.T) {
+	linktest.Long(t)
+	ctx, w := browser(t), webuitest.Demo(t)
+	carts := writer(t, w, "carts")
+	put(t, carts, "ada", "milk", client.WithW(store.WAll))
+	w.MustPost(t, "links", `{"do":"isolate","what":"n1"}`)
+	put(t, carts, "ada", "tea", client.Blind())
+	p := openView(t, ctx, w.Addr, "#keys/keyspace=carts&key=ada", wideWindow)
+	p.waitText("#key-list-note", "From the replica")
+	p.waitText("#key-reach", "From the replica on n1. The history may be incomplete")
+	p.waitText("#key-changes", "tea")
+	p.checkScreen("keys-partition")
+	p.press("#key-replicas button:nth-child(2)", "\r")
+	p.waitText("#key-reach", "From the replica on n2. The history may be incomplete")
+	p.waitFor(`document.querySelectorAll("#key-changes li").length === 1`)
+	w.MustPost(t, "links", `{"do":"heal"}`)
+	p.waitText("#key-reach", "From the replica on n2. The history is complete")
 	p.checkNoErrors()
 }
 

@@ -1,6 +1,7 @@
 package browse_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/frontend/browse"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/store"
@@ -22,6 +24,7 @@ import (
 type fixture struct {
 	*testing.T
 	nodes *localcluster.Memory
+	c     *client.Client
 	k     *client.Keyspace
 }
 
@@ -34,7 +37,8 @@ func start(t *testing.T, mode store.Mode, kept uint64) *fixture {
 	f := &fixture{T: t, nodes: nodes}
 	f.must(err)
 	t.Cleanup(func() { f.must(nodes.Close()) })
-	f.k, err = f.client("").CreateKeyspace(t.Context(), client.KeyspaceConfig{Name: "data", Mode: mode, Groups: 2})
+	f.c = f.client("")
+	f.k, err = f.c.CreateKeyspace(t.Context(), client.KeyspaceConfig{Name: "data", Mode: mode, Groups: 2})
 	f.must(err)
 	return f
 }
@@ -64,11 +68,11 @@ func (f *fixture) count(key string, first, last int) {
 }
 
 // history returns the history of a key, and its values with "gone" for a delete and "gap" for a gap.
-func (f *fixture) history(k *client.Keyspace, key string, limit int) (browse.History, string) {
+func (f *fixture) history(c *client.Client, key string, limit int) (browse.History, string) {
 	f.Helper()
 	ctx, cancel := context.WithTimeout(f.Context(), time.Minute)
 	defer cancel()
-	h, err := browse.HistoryOf(ctx, k, key, limit)
+	h, err := browse.HistoryOf(ctx, c, f.k.Name(), key, limit)
 	f.must(err)
 	var values []string
 	for _, c := range h.Changes {
@@ -95,7 +99,7 @@ func inBothModes(t *testing.T, kept uint64, test func(f *fixture)) {
 
 func TestHistoryIsNewestFirst(t *testing.T) {
 	inBothModes(t, 0, func(f *fixture) {
-		if h, got := f.history(f.k, "{a}k", 0); got != "" || !h.Complete() {
+		if h, got := f.history(f.c, "{a}k", 0); got != "" || !h.Complete() {
 			f.Errorf("an empty keyspace has %q: %s", got, h.Reach())
 		}
 		f.count("{a}k", 1, 2)
@@ -103,10 +107,10 @@ func TestHistoryIsNewestFirst(t *testing.T) {
 		_, err := f.k.Delete(f.Context(), "{a}k")
 		f.must(err)
 		f.count("{a}k", 3, 3)
-		if h, got := f.history(f.k, "{a}k", 4); got != "3 gone 2 1" || !h.Complete() {
+		if h, got := f.history(f.c, "{a}k", 4); got != "3 gone 2 1" || !h.Complete() {
 			f.Errorf("got %q: %s", got, h.Reach())
 		}
-		if h, got := f.history(f.k, "{a}k", 3); got != "3 gone 2" || h.Complete() || !strings.Contains(h.Reach(), "omits 1 older change.") {
+		if h, got := f.history(f.c, "{a}k", 3); got != "3 gone 2" || h.Complete() || !strings.Contains(h.Reach(), "omits 1 older change.") {
 			f.Errorf("with a limit: got %q: %s", got, h.Reach())
 		}
 	})
@@ -120,8 +124,8 @@ func TestHistoryBeginsWhereTheLogWasCut(t *testing.T) {
 			time.Sleep(10 * time.Millisecond) // a replica that lags by the whole log gets a snapshot, and has no log
 		}
 		time.Sleep(time.Minute)
-		for _, k := range []*client.Keyspace{f.k, f.client("n2").Keyspace("data")} {
-			h, got := f.history(k, "k", 0)
+		for _, c := range []*client.Client{f.c, f.client("n2")} {
+			h, got := f.history(c, "k", 0)
 			if h.From <= 1 || len(h.Changes) == 0 || h.Complete() || !strings.Contains(h.Reach(), "earlier changes are not kept") {
 				f.Fatalf("got %q: %s", got, h.Reach())
 			}
@@ -148,7 +152,7 @@ func TestHistoryOfABusyKeyEnds(t *testing.T) {
 			}
 		}()
 		defer func() { stop(); <-stopped }()
-		if h, got := f.history(f.k, "k", 0); !h.Complete() || !slices.Contains(strings.Fields(got), "400") {
+		if h, got := f.history(f.c, "k", 0); !h.Complete() || !slices.Contains(strings.Fields(got), "400") {
 			f.Errorf("got %q: %s", got, h.Reach())
 		}
 	})
@@ -169,7 +173,7 @@ func TestHistoryGoesBackBeyondTheDeleteOfManyKeys(t *testing.T) {
 		_, err := f.k.DeletePrefix(t.Context(), "{a}/")
 		f.must(err)
 		f.count("{a}/k", 3, 3)
-		if h, got := f.history(f.k, "{a}/k", 0); got != "3 gap 2 1" || h.Complete() || !strings.Contains(h.Reach(), "gap") {
+		if h, got := f.history(f.c, "{a}/k", 0); got != "3 gap 2 1" || h.Complete() || !strings.Contains(h.Reach(), "gap") {
 			t.Errorf("got %q: %s", got, h.Reach())
 		}
 	})
@@ -187,8 +191,75 @@ func TestHistoryAtAReplicaThatGotASnapshot(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		f.count("k", 301, 302)
 		time.Sleep(time.Second)
-		h, got := f.history(f.client("n3").Keyspace("data"), "k", 0)
+		h, got := f.history(f.client("n3"), "k", 0)
 		if got != "302 301 gap 2 1" && got != "302 301" || h.Complete() {
+			t.Errorf("got %q: %s", got, h.Reach())
+		}
+	})
+}
+
+func TestHistoryAfterARestartIsCompleteOnlyWithFsync(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		nodes, err := localcluster.NewMemory(t.Context(), localcluster.MemoryConfig{Nodes: 1})
+		f := &fixture{T: t, nodes: nodes}
+		f.must(err)
+		t.Cleanup(func() { f.must(nodes.Close()) })
+		all := []store.Durability{store.Fsync, store.OS, store.Memory}
+		for _, d := range all {
+			f.k, err = f.client("").CreateKeyspace(t.Context(), client.KeyspaceConfig{Name: d.String(), Mode: store.AP, Durability: d})
+			f.must(err)
+			f.count("k", 1, 2)
+		}
+		f.must(nodes.Kill(t.Context(), "n1"))
+		f.must(nodes.Restart(t.Context(), "n1"))
+		c := f.client("")
+		for _, d := range all {
+			f.k = c.Keyspace(d.String())
+			h, got := f.history(c, "k", 0)
+			if synced := d == store.Fsync; h.Complete() != synced || synced && got != "2 1" || strings.Contains(h.Reach(), "restart") == synced {
+				t.Errorf("%v: got %q: %s", d, got, h.Reach())
+			}
+		}
+	})
+}
+
+func TestHistoryWaitsForTheWritesOfDistantReplicas(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		f := start(t, store.AP, 0)
+		f.k, f.c = f.client("n1").Keyspace("data"), f.client("n3")
+		f.must(f.nodes.SetFaults(t.Context(), []link.Rule{
+			{From: "n1", To: "n2", Delay: 150 * time.Millisecond},
+			{From: "n1", To: "n3", Delay: 150 * time.Millisecond},
+		}))
+		f.count("k", 1, 1)
+		time.Sleep(5 * time.Second)
+		f.count("k", 2, 2)
+		if h, got := f.history(f.c, "k", 0); got != "2 1" || !h.Complete() {
+			t.Errorf("got %q: %s", got, h.Reach())
+		}
+	})
+}
+
+func TestHistoryWithADeadReplicaIsCompleteOnlyOnCP(t *testing.T) {
+	inBothModes(t, 0, func(f *fixture) {
+		f.count("k", 1, 2)
+		time.Sleep(time.Second)
+		f.must(f.nodes.Kill(f.Context(), "n3"))
+		if h, got := f.history(f.c, "k", 0); got != "2 1" || h.Complete() != (h.Mode == store.CP) {
+			f.Errorf("got %q: %s", got, h.Reach())
+		}
+	})
+}
+
+func TestHistoryBeginsAtARestoredSnapshot(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		f := start(t, store.CP, 0)
+		var empty bytes.Buffer
+		f.must(f.k.Save(t.Context(), &empty))
+		f.count("k", 1, 2)
+		_, err := f.k.Restore(t.Context(), bytes.NewReader(empty.Bytes()))
+		f.must(err)
+		if h, got := f.history(f.client(""), "k", 0); got != "" || h.Complete() {
 			t.Errorf("got %q: %s", got, h.Reach())
 		}
 	})

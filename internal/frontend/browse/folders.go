@@ -32,11 +32,22 @@ type Entry struct {
 // Level skips the keys below a folder with a new scan, so the entries are not of one instant. A key that
 // exists all the time is in exactly one entry.
 func Level(ctx context.Context, k *client.Keyspace, prefix, after string, opts ...client.Option) iter.Seq2[Entry, error] {
+	return LevelWithNodes(ctx, k, prefix, after, func([]string) {}, opts...)
+}
+
+// LevelWithNodes is like Level, and calls served with the nodes whose replicas serve each scan.
+func LevelWithNodes(ctx context.Context, k *client.Keyspace, prefix, after string, served func(nodes []string), opts ...client.Option) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		l := newListing(prefix, after, yield)
 		for more := true; more; {
 			q := l.nextQuery()
-			more = l.consume(k.Scan(ctx, q, opts...), q.Limit)
+			scan, err := k.BeginScan(ctx, q, opts...)
+			if err != nil {
+				yield(Entry{}, err)
+				return
+			}
+			served(scan.Nodes())
+			more = l.consume(scan.Items(ctx), q.Limit)
 		}
 	}
 }

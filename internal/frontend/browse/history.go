@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -15,6 +16,9 @@ import (
 
 // GapText describes a Change with Gap to people.
 const GapText = "changes are missing here"
+
+// confirmTimeout limits the wait for all replicas of an ap group.
+const confirmTimeout = time.Second
 
 // Change is a change of a key, or a place where changes are missing.
 type Change struct {
@@ -34,14 +38,19 @@ type History struct {
 	// From is the first revision that the history covers, or on ap the number of the first write. It is
 	// zero if the history begins with the keyspace.
 	From uint64
+	// Unconfirmed means that a replica of an ap group did not respond in time, and may hold other changes.
+	Unconfirmed bool
 
-	hasGap bool // in Changes, or among those that were omitted
+	volatile bool // the durability of the keyspace allows a restart to lose writes without a trace
+	hasGap   bool // in Changes, or among those that were omitted
 }
 
-// Complete reports whether Changes has all changes since the keyspace was created.
-func (h *History) Complete() bool { return h.From == 0 && h.Omitted == 0 && !h.hasGap }
+// Complete reports whether Changes is known to have all changes since the keyspace was created.
+func (h *History) Complete() bool {
+	return h.From == 0 && h.Omitted == 0 && !h.hasGap && !h.volatile && !h.Unconfirmed
+}
 
-// Reach returns a sentence that describes the beginning of the history, its gaps and its omitted changes.
+// Reach returns a sentence that describes the beginning of the history, and each reason why it is not complete.
 func (h *History) Reach() string {
 	if h.Complete() {
 		return "The history is complete since the keyspace was created."
@@ -52,6 +61,14 @@ func (h *History) Reach() string {
 		parts[0] = fmt.Sprintf("The history goes back to write %d of the group; earlier changes are not kept", h.From)
 	case h.From > 0:
 		parts[0] = fmt.Sprintf("The history goes back to revision %d; earlier changes are not kept", h.From)
+	case h.volatile || h.Unconfirmed:
+		parts[0] = "The history may be incomplete"
+	}
+	if h.volatile {
+		parts = append(parts, "without durability fsync, a restart can lose changes")
+	}
+	if h.Unconfirmed {
+		parts = append(parts, "a replica that could not be reached may have other changes")
 	}
 	if h.hasGap {
 		parts = append(parts, "it has a gap")
@@ -68,10 +85,11 @@ func (h *History) Reach() string {
 //
 // It watches the key from the first revision, and again after each gap. Nodes of earlier releases do not say
 // where a gap ends, so with them it returns Compacted if changes are missing.
-func HistoryOf(ctx context.Context, k *client.Keyspace, key string, limit int, opts ...client.Option) (History, error) {
+func HistoryOf(ctx context.Context, c *client.Client, keyspace, key string, limit int, opts ...client.Option) (History, error) {
 	if err := store.CheckKey(key); err != nil {
 		return History{}, err
 	}
+	k := c.Keyspace(keyspace)
 	mode, err := k.Mode(ctx)
 	if err != nil {
 		return History{}, err
@@ -79,6 +97,11 @@ func HistoryOf(ctx context.Context, k *client.Keyspace, key string, limit int, o
 	r := &replay{History: History{Mode: mode}, k: k, key: key, limit: limit, opts: opts}
 	if r.end, err = k.Read(ctx, store.Query{Key: key}, opts...); err != nil {
 		return History{}, err
+	}
+	if mode == store.AP {
+		if err := r.confirm(ctx, c); err != nil {
+			return History{}, err
+		}
 	}
 	for after := new(token.Gap); ; {
 		err := r.watch(ctx, after)
@@ -103,6 +126,23 @@ type replay struct {
 	limit int
 	opts  []client.Option
 	end   store.Page // of the read that the history must include
+}
+
+// confirm finds out whether an ap group may have acknowledged writes that are not in the log of one replica. If all
+// replicas respond, it moves the end past their writes.
+func (r *replay) confirm(ctx context.Context, c *client.Client) error {
+	all, err := c.Keyspaces(ctx)
+	if err != nil {
+		return err
+	}
+	r.volatile = !slices.ContainsFunc(all, func(k client.KeyspaceConfig) bool { return k.Name == r.k.Name() && k.Durability == store.Fsync })
+	opts := append(slices.Clip(r.opts), client.Bounded(time.Nanosecond), client.WithTimeout(confirmTimeout))
+	if page, err := r.k.Read(ctx, store.Query{Key: r.key}, opts...); err == nil {
+		r.end = page
+	} else {
+		r.Unconfirmed = true
+	}
+	return nil
 }
 
 // watch collects the changes after a gap, up to the end.

@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/browse"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -77,19 +78,9 @@ func (p *Page) getKey(r *http.Request, in getRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), replicaTimeout)
-	defer cancel()
-	members := slices.Sorted(slices.Values(k.Members(k.Shard(in.Key))))
-	all := make([]held, len(members))
-	clusterstate.Each(members, func(i int, node string) {
-		page, err := p.readReplica(ctx, k, node, in.Key)
-		all[i] = held{node: node, applied: page.Revision, err: err}
-		if len(page.Items) > 0 {
-			all[i].item = page.Items[0]
-		}
-	})
-	if i := slices.IndexFunc(all, func(h held) bool { return errors.Is(h.err, store.Denied) }); i >= 0 {
-		return nil, all[i].err
+	all, err := p.readReplicas(r.Context(), k, in.Key)
+	if err != nil {
+		return nil, err
 	}
 	shown := chooseReplica(all, in.At, p.cfg.From)
 	item := shown.item
@@ -111,6 +102,25 @@ func (p *Page) getKey(r *http.Request, in getRequest) (any, error) {
 		d.Replicas = append(d.Replicas, h.summary(reference.item, unlike))
 	}
 	return d, nil
+}
+
+// readReplicas returns the response of each replica of a key, or Denied.
+func (p *Page) readReplicas(ctx context.Context, k shard.Keyspace, key string) ([]held, error) {
+	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)
+	defer cancel()
+	members := slices.Sorted(slices.Values(k.Members(k.Shard(key))))
+	all := make([]held, len(members))
+	clusterstate.Each(members, func(i int, node string) {
+		page, err := p.readReplica(ctx, k, node, key)
+		all[i] = held{node: node, applied: page.Revision, err: err}
+		if len(page.Items) > 0 {
+			all[i].item = page.Items[0]
+		}
+	})
+	if i := slices.IndexFunc(all, func(h held) bool { return errors.Is(h.err, store.Denied) }); i >= 0 {
+		return nil, all[i].err
+	}
+	return all, nil
 }
 
 // chooseReplica returns the replica of the node wanted, if that node has answered. Otherwise it returns the
@@ -207,8 +217,31 @@ type pastChange struct {
 	Preview  preview `json:"preview"`            // of the key after the change
 }
 
-// keyHistory returns the newest changes of a key, and says how complete they are.
-func (p *Page) keyHistory(r *http.Request, in keyRequest) (any, error) {
+// historyRequest asks for the history of a key.
+type historyRequest struct {
+	keyRequest
+	At string `json:"at"` // as in getRequest
+}
+
+// historyNode returns the node at which to read a history. On ap it is the one whose value getKey returns. On cp
+// all replicas have the same changes, and it is one that reaches a majority.
+func (p *Page) historyNode(ctx context.Context, k shard.Keyspace, in historyRequest) (string, error) {
+	if k.Mode == store.AP {
+		all, err := p.readReplicas(ctx, k, in.Key)
+		if node := chooseReplica(all, in.At, p.cfg.From).node; node != "" || err != nil {
+			return node, err
+		}
+	}
+	c, err := p.clients.at(ctx, "")
+	if err != nil {
+		return "", err
+	}
+	page, err := c.Keyspace(k.Name).Read(ctx, store.Query{Key: in.Key}, client.In(c.NewSession()))
+	return page.Proof.Node, err
+}
+
+// keyHistory returns the newest changes of a key, and says which replica they come from and how complete they are.
+func (p *Page) keyHistory(r *http.Request, in historyRequest) (any, error) {
 	if err := store.CheckKey(in.Key); err != nil {
 		return nil, err
 	}
@@ -218,11 +251,15 @@ func (p *Page) keyHistory(r *http.Request, in keyRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := p.clients.at(ctx, "")
+	node, err := p.historyNode(ctx, k, in)
 	if err != nil {
 		return nil, err
 	}
-	h, err := browse.HistoryOf(ctx, c.Keyspace(k.Name), in.Key, historySize, client.In(c.NewSession()))
+	c, err := p.clients.at(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	h, err := browse.HistoryOf(ctx, c, k.Name, in.Key, historySize, client.In(c.NewSession()))
 	if err != nil {
 		return nil, err
 	}
@@ -234,7 +271,7 @@ func (p *Page) keyHistory(r *http.Request, in keyRequest) (any, error) {
 		}
 		changes = append(changes, past)
 	}
-	return map[string]any{"changes": changes, "complete": h.Complete(), "reach": h.Reach()}, nil
+	return map[string]any{"at": node, "changes": changes, "unconfirmed": h.Unconfirmed, "complete": h.Complete(), "reach": h.Reach()}, nil
 }
 
 func pastChangeOf(c browse.Change) pastChange {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -57,8 +58,9 @@ type listRequest struct {
 type listing struct {
 	Entries []listEntry `json:"entries"`
 	More    bool        `json:"more"`
-	Stale   bool        `json:"stale"`   // it was read at level eventual, because the default level failed
-	Granted bool        `json:"granted"` // the entries are the prefixes that the user may read
+	Stale   bool        `json:"stale"`          // it was read at level eventual, because the default level failed
+	Granted bool        `json:"granted"`        // the entries are the prefixes that the user may read
+	From    []string    `json:"from,omitempty"` // the nodes whose replicas were read
 	Digest  string      `json:"digest"`
 	TookMS  float64     `json:"took_ms"` // to read it, without the wait
 }
@@ -131,14 +133,19 @@ func readListing(ctx context.Context, k *client.Keyspace, in listRequest, sessio
 		l, err = readEntries(ctx, k, in, session, each, client.At(store.Eventual))
 		l.Stale = true
 	}
-	l.Digest = fmt.Sprintf("%x", sha256.Sum256(encode(l)))
+	l.Digest = fmt.Sprintf("%x", sha256.Sum256(encode([]any{l.Entries, l.More, l.Stale})))
 	l.TookMS = time.Since(began).Seconds() * 1000
 	return l, err
 }
 
 func readEntries(ctx context.Context, k *client.Keyspace, in listRequest, opts ...client.Option) (listing, error) {
 	l := listing{Entries: []listEntry{}}
-	for e, err := range browse.Level(ctx, k, in.Prefix, in.After, opts...) {
+	served := func(nodes []string) {
+		l.From = append(l.From, nodes...)
+		slices.Sort(l.From)
+		l.From = slices.Compact(l.From)
+	}
+	for e, err := range browse.LevelWithNodes(ctx, k, in.Prefix, in.After, served, opts...) {
 		if err != nil {
 			return listing{}, err
 		}

@@ -61,6 +61,7 @@ type keysAnswer struct {
 	More    bool
 	Stale   bool
 	Digest  string
+	From    []string
 
 	At, Version string
 	Values      [][]byte
@@ -270,6 +271,33 @@ func TestHistorySaysThatItIsAPart(t *testing.T) {
 			if h := p.ask("keys/history", object{"keyspace": "data", "key": "k"}); h.Complete != (i < 20) || len(h.Changes) != min(i+1, 20) || h.Reach == "" {
 				t.Fatalf("after %d writes the history is %+v", i+1, h)
 			}
+		}
+	})
+}
+
+func TestListAndHistoryNameTheirReplica(t *testing.T) {
+	withKeysPage(t, func(t *testing.T, p *keysPage) {
+		p.create(client.KeyspaceConfig{Name: "data", Mode: store.AP})
+		if l := p.ask("keys/list", object{"keyspace": "data"}); len(l.From) != 1 || l.From[0] == "" {
+			t.Errorf("the empty listing is %+v", l)
+		}
+		p.ask("links", object{"do": "isolate", "what": "n3"})
+		p.put("data", keysAnswer{At: "n3"}, "far")
+		for range 3 { // also after n3 has noticed the partition
+			for at, want := range map[string]string{"": "n3", "nosuch": "n3", "n1": "n1", "n2": "n2", "n3": "n3"} {
+				h := p.ask("keys/history", object{"keyspace": "data", "key": "k", "at": at})
+				if h.At != want || h.Complete || (len(h.Changes) == 1) != (want == "n3") {
+					t.Errorf("the history at %q is %+v", at, h)
+				}
+			}
+			if l := p.ask("keys/list", object{"keyspace": "data"}); len(l.From) == 0 || (len(l.Entries) == 1) != slices.Contains(l.From, "n3") {
+				t.Errorf("the listing is %+v", l)
+			}
+		}
+		p.ask("links", object{"do": "heal"})
+		time.Sleep(10 * time.Second)
+		if h := p.ask("keys/history", object{"keyspace": "data", "key": "k", "at": "n1"}); !h.Complete || len(h.Changes) != 1 {
+			t.Errorf("after the partition the history is %+v", h)
 		}
 	})
 }

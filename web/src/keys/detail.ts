@@ -93,8 +93,9 @@ function show(d: Detail): void {
   });
   const own = d.replicas.find((r) => r.node === d.at);
   if (own) editor.follow({ version: d.version, at: d.at, drawn: own.preview.count > 0 ? drawPreview(own.preview) : [h("em", {}, "deleted")] });
-  const held = JSON.stringify([d.version, d.replicas.map((r) => [r.revision, r.written])]);
-  if (held !== writes) history.refresh();
+  const at = d.mode === "ap" ? d.at : "";
+  const held = JSON.stringify([at, d.version, d.replicas.map((r) => [r.state, r.revision, r.written])]);
+  if (held !== writes) history.refresh(at);
   writes = held;
 }
 

@@ -4,8 +4,11 @@ import { Follower } from "./follow";
 import { here } from "./place";
 import { Preview, drawPreview } from "./value";
 
-interface History { changes: { revision?: number; did: string; preview: Preview }[]; complete: boolean; reach: string }
+interface History { at: string; changes: { revision?: number; did: string; preview: Preview }[]; complete: boolean; unconfirmed: boolean; reach: string }
 
+const confirmMS = 2000; // the shortest pause before an unconfirmed history is read again
+
+let at = ""; // ap: the replica whose value is shown
 let reading = false; // or pausing after a read, which goes through the log of the group
 let outdated = false;
 let pause = 0;
@@ -18,15 +21,16 @@ export const element = h("div", { id: "key-history" }, h("div", { class: "headin
 const follower = new Follower<History>("keys/history", () => {
   const { keyspace, key } = here();
   outdated = false;
-  return { keyspace, key };
+  return { keyspace, key, at };
 }, (history, tookMS) => {
   reach.className = history.complete ? "soft" : "partial";
-  say(reach, history.reach);
+  say(reach, `From the replica on ${history.at}. ${history.reach}`);
   list.replaceChildren(...history.changes.map((c) =>
     h("li", {}, h("span", {}, c.revision ? `revision ${c.revision}` : ""), h("span", {}, c.did), h("span", {}, ...drawPreview(c.preview)))));
   pause = setTimeout(() => {
     reading = false;
     if (outdated) refresh();
+    else if (history.unconfirmed) retry();
   }, 4 * tookMS);
   return Infinity;
 }, (e) => {
@@ -35,10 +39,18 @@ const follower = new Follower<History>("keys/history", () => {
   list.replaceChildren();
 });
 
-// refresh reads the history again, after the read that is in progress.
-export function refresh(): void {
+// retry reads the history again after a pause, once the tab is visible. No event says that a partition has healed.
+function retry(): void {
+  pause = setTimeout(() => (document.hidden ? retry() : refresh()), confirmMS);
+}
+
+// refresh reads the history again, after the read that is in progress. That of another node is read at once.
+export function refresh(node = at): void {
+  if (node !== at) close();
+  at = node;
   outdated = true;
   if (reading) return;
+  clearTimeout(pause);
   reading = true;
   follower.restart();
 }

@@ -5,7 +5,7 @@ import { Follower } from "./follow";
 import { Place, folderOf, here, href } from "./place";
 
 interface Entry { key: string; folder?: boolean }
-interface Listing { entries: Entry[]; more: boolean; stale: boolean; granted: boolean; digest: string; took_ms: number }
+interface Listing { entries: Entry[]; more: boolean; stale: boolean; granted: boolean; from?: string[]; digest: string; took_ms: number }
 
 let shown: Listing | undefined;
 let listed = ""; // the keyspace, prefix and page that are followed
@@ -81,12 +81,16 @@ function draw(): void {
   set(previous, "href", href({ after: pageBefore.get(place.after) ?? "" }));
   say(previous, pageBefore.has(place.after) ? "← Previous" : "← First page");
   note.className = "soft";
-  say(note, noteOf(place));
+  say(note, `${sourceOf(shown?.from ?? [])} ${noteOf(place)}`.trim());
 }
 
 // nameOf returns an entry without its folder. A granted prefix need not end with a slash, and a key may.
 function nameOf(e: Entry, folder: string): string {
   return visible(e.key.slice(folder.length) || e.key) + (e.folder && !e.key.endsWith("/") ? "…" : "");
+}
+
+function sourceOf(nodes: string[]): string {
+  return nodes.length === 0 ? "" : `From the ${nodes.length === 1 ? "replica" : "replicas"} on ${nodes.join(", ")}.`;
 }
 
 function noteOf(place: Place): string {

@@ -47,7 +47,8 @@ func (cs *Commands) History() *cobra.Command {
 watch. Then it says how far back they go. A group keeps only its recent changes, so this is no backup.
 
 An ap keyspace has no revisions. There the number counts the writes of the group, in the order in which
-one replica applied them, and the line has all values of the key after the write.`,
+one replica applied them, and the line has all values of the key after the write. Such a history is
+called complete only if all replicas respond and the durability is fsync.`,
 		Example: `  kvctl history config/flags/dark-mode
   kvctl history carts/user-7 --limit 5 -o json`,
 		RunE: func(cmd *cobra.Command, args []string) error { return h.run(cmd.Context(), args[0]) },
@@ -65,8 +66,8 @@ func (h *keyHistory) run(ctx context.Context, place string) error {
 	if err = cmp.Or(err, h.checkTimeout(false)); err != nil {
 		return err
 	}
-	return h.enter(ctx, h.keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {
-		history, err := browse.HistoryOf(ctx, k, h.key, h.limit, opts...)
+	return h.enter(ctx, h.keyspace, func(c *client.Client, _ *client.Keyspace, opts []client.Option) error {
+		history, err := browse.HistoryOf(ctx, c, h.keyspace, h.key, h.limit, opts...)
 		h.settle()
 		err = withHint(err, func(e *store.Error) {
 			if e.Code == store.Compacted {
