@@ -126,6 +126,11 @@ func stagingName(prefix, keyspace string) string {
 	return fmt.Sprintf("%s%s-%08x", prefix, short, crc32.Checksum(short, castagnoli))
 }
 
+// IsMigration reports whether the name is a result of MigrationName.
+func IsMigration(name string) bool {
+	return strings.HasPrefix(name, migrationPrefix) && IsStaging(name)
+}
+
 // IsStaging reports whether the name is a result of StagingName or MigrationName.
 func IsStaging(name string) bool {
 	prefix := name[:strings.IndexByte(name, '-')+1]

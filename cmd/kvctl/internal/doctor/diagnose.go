@@ -10,6 +10,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -103,6 +104,9 @@ func Diagnose(e Examination) Diagnosis {
 		}.with(advice.Kvctl("cluster", "balance", "resume").Advice()))
 	}
 	for _, k := range e.Keyspaces {
+		if backup.IsMigration(k.Name) {
+			continue // it serves no client, and is deleted if it fails
+		}
 		d.Groups += len(k.Groups)
 		d.quota(k)
 		for _, g := range k.Groups {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor/doctortest"
+	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -145,5 +146,13 @@ func TestNoRecoveryIsAdvisedWhileReplicasOpen(t *testing.T) {
 	findings := fmt.Sprint(doctor.Diagnose(e).Findings)
 	if !strings.Contains(findings, "n1 has not opened its replica") || strings.Contains(findings, "recover") {
 		t.Error(findings)
+	}
+}
+
+func TestCopyOfAMigrationNeedsNoRepair(t *testing.T) {
+	e := doctortest.Healthy(t)
+	e.Keyspaces[1].Name, e.Keyspaces[1].Groups[0].Leader = backup.MigrationName("carts"), ""
+	if d := doctor.Diagnose(e); len(d.Findings) > 0 {
+		t.Errorf("findings: %+v", d.Findings)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
@@ -68,6 +69,7 @@ func TestAlterExplainsAndChanges(t *testing.T) {
 		want("alter ks --groups 2", store.Invalid, "no terminal")
 		want("alter ks --groups 2 --dry-run --yes", "", "fail across groups", "one instant", "DISK SPACE", "!Strong")
 		want("alter ks --mode ap --dry-run", "", "Strong reads", "w=local", "!{tag}")
+		want("alter ks --groups 2 --yes --timeout 200ms", store.Unavailable, "timed out; the migration was aborted")
 		want("alter ks --groups 1", "", "already cp with 1 group")
 		want("alter ks --groups 2 --yes", "", "cp, 2 groups", "!read-only")
 		want("alter ks --read-only", "", "it is read-only")
@@ -88,6 +90,39 @@ func TestAlterExplainsAndChanges(t *testing.T) {
 		want("alter ks --groups 2 --yes", store.Unavailable, "n1 did not confirm", "nothing was changed")
 		want("alter ks --read-only", "", "n1 did not respond")
 		want("alter cache --read-only", store.NotReplicated, "n1")
+	})
+}
+
+func TestAlterNeedsAFinishedUpgrade(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		cfg := target.MemoryConfig(1, 1)
+		cfg.OldFormat = true
+		c, err := localcluster.NewMemory(t.Context(), cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		for _, flags := range []string{"--groups 2", "--mode ap", "--w all", "--read-only=false"} {
+			expect(t.Context(), t, c, "alter none "+flags, store.Unsupported, "cluster upgrade")
+		}
+	})
+}
+
+// A load balancer would drop all nodes at once while the new groups elect their leaders.
+func TestNodesStayReadyDuringMigration(t *testing.T) {
+	withKeyspace(t, func(t *testing.T, c *localcluster.Memory) {
+		running, done := context.WithCancel(t.Context())
+		go func() {
+			defer done()
+			expect(t.Context(), t, c, "alter ks --groups 4 --yes", "")
+		}()
+		for ; running.Err() == nil; time.Sleep(10 * time.Millisecond) {
+			for _, n := range target.ReportedState(t.Context(), c).Nodes {
+				if n.State != clusterstate.Ready {
+					t.Errorf("%s is %s: %v", n.ID, n.State, n.Reasons)
+				}
+			}
+		}
 	})
 }
 

@@ -61,7 +61,7 @@ func effects(from, to shard.Keyspace) (list []string) {
 	add(regrouped && from.Groups == 1, "A scan no longer shows one instant, and a watch has no order across groups, unless the prefix has a {tag}.")
 	add(to.Groups != from.Groups, "Programs that scan or watch group by group, such as plain gRPC clients, must use the new number of groups.")
 	add(toAP,
-		"Strong reads fail. The default consistency level becomes causal, so a read may miss the writes of other clients.",
+		"Strong reads and quorum scans fail. The default consistency level becomes causal, so a read may miss the writes of other clients.",
 		"Transactions, conditional writes, increments, leases, locks, elections and snapshots fail, as do Redis commands that need them.",
 		"Keys lose their revisions, and a TTL changes only with a put. Of concurrent writes, the last one wins (lww).")
 	add(toAP && to.W == store.WLocal, "With w=local, one replica acknowledges a write, which can be lost with its disk. --w majority prevents that.")

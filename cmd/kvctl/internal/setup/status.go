@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -87,7 +88,9 @@ func (cs *Commands) statusTable(s clusterstate.State) {
 	cs.ui.Table(rows)
 	cs.losses(s.Keyspaces)
 	for _, k := range s.Keyspaces {
-		if lost := k.LostGroups(); len(lost) > 0 {
+		if backup.IsMigration(k.Name) {
+			fmt.Fprintf(cs.ui.Out, "%s is the copy that kvctl keyspace alter is filling; deleting it aborts the migration\n", k.Name)
+		} else if lost := k.LostGroups(); len(lost) > 0 {
 			fmt.Fprintf(cs.ui.Out, "%s has %s; bring a member back, or see kvctl keyspace recover --help\n", k.Name, format.Count(len(lost), "lost group"))
 		}
 	}

@@ -95,7 +95,7 @@ type State struct {
 	replica  Replica // nil for the catalog, and if none is open
 	closed   string  // why no replica is open; "" if one is
 	opening  bool    // the replica is about to be opened
-	Unneeded bool    // nobody relies on this replica: it is on its way in, or out
+	Unneeded bool    // nobody relies on this replica: it is joining or leaving, or a migration is filling it
 }
 
 // name returns the name of the keyspace and the number of the group.
@@ -146,7 +146,7 @@ func (h *Host) States(t shard.Topology) []State {
 		m := k.Move(id.Shard)
 		g := State{
 			Keyspace: k.Name, Status: store.Status{Group: id, Mode: k.Mode},
-			Unneeded: slices.Contains(m.Joining, h.cfg.Node) || slices.Contains(m.Leaving, h.cfg.Node),
+			Unneeded: slices.Contains(m.Joining, h.cfg.Node) || slices.Contains(m.Leaving, h.cfg.Node) || k.Migration != nil,
 		}
 		if run := h.get(id); run == nil {
 			g.closed, g.opening = "is not open yet", !h.awaitsCatalog(t, k, id.Shard)
