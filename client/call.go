@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -280,7 +281,7 @@ func (k *call) verdict(err error) health.Verdict {
 	switch {
 	case err != nil && k.noMajority && came != transport.Unsent:
 		return health.Excused // the node still serves calls that need no majority
-	case came == transport.Answered && err != nil && store.AsError(err).Code == store.Unavailable:
+	case came == transport.Answered && err != nil && store.AsError(err).Code == store.Unavailable && !errors.Is(err, keycopy.Paused):
 		// The node is alive, but each call that begins there needs a retry.
 		if k.keyspace.Mode == store.CP {
 			return health.NoQuorum

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -78,7 +79,7 @@ type prefixDelete struct {
 	err     error // stops all groups
 }
 
-// run deletes the keys in all groups. Its calls follow the name of the keyspace. If they find that another
+// run deletes the keys in all groups. If its calls find that another
 // keyspace has the name now, run begins again, because that one may have other groups.
 func (d *prefixDelete) run(ctx context.Context, o options) error {
 	for done := uint64(0); ; {
@@ -92,7 +93,7 @@ func (d *prefixDelete) run(ctx context.Context, o options) error {
 			return d.err
 		}
 		done, d.err = ks.ID, nil
-		d.inGroups(ctx, ks, o.session)
+		d.inGroups(protocol.WithKeyspaceID(ctx, ks.Name, ks.ID), ks, o.session)
 	}
 }
 

@@ -67,7 +67,7 @@ func (p pinned) read(ctx context.Context, ks shard.Keyspace, group store.GroupID
 	}
 	r, x := protocol.ToQuery(q), new(pinnedCall[kvpb.ReadResponse])
 	r.Keyspace, r.Shard, r.Token, r.Trace, r.User = ks.Name, group.Shard, tok, p.c.traceContext(ctx), protocol.UserOf(ctx)
-	r.SessionWaitNs, x.Request, x.Response = int64(wait), r, &x.response
+	r.KeyspaceId, r.SessionWaitNs, x.Request, x.Response = group.Keyspace, int64(wait), r, &x.response
 	if err := p.roundTrip(ctx, &x.Exchange); err != nil {
 		return page, transport.AsRead(err)
 	}
@@ -88,7 +88,7 @@ func (p pinned) write(ctx context.Context, ks shard.Keyspace, group store.GroupI
 	}
 	r, x := protocol.ToCommand(c), new(pinnedCall[kvpb.WriteResponse])
 	r.Keyspace, r.Shard, r.Token, r.Trace, r.User = ks.Name, group.Shard, tok, p.c.traceContext(ctx), protocol.UserOf(ctx)
-	r.SessionWaitNs, x.Request, x.Response = int64(wait), r, &x.response
+	r.KeyspaceId, r.SessionWaitNs, x.Request, x.Response = group.Keyspace, int64(wait), r, &x.response
 	if err := p.roundTrip(ctx, &x.Exchange); err != nil {
 		return result, err
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -204,21 +206,26 @@ type LeaseItem struct {
 // element. cp only.
 func (k *Keyspace) Leases(ctx context.Context, opts ...Option) iter.Seq2[LeaseItem, error] {
 	return func(yield func(LeaseItem, error) bool) {
-		list, err := k.leaseShards(ctx, opts)
+		id, list, err := k.leaseShards(ctx, opts)
 		if err != nil {
 			yield(LeaseItem{}, err)
 			return
 		}
+		yielded := false
 		for _, n := range list {
 			q := store.Query{Leases: true, Limit: store.MaxPage}
 			for more := true; more; more = q.Page != "" {
-				page, err := k.Read(ctx, q, append(slices.Clip(opts), InGroup(n))...)
+				page, err := k.Read(protocol.WithKeyspaceID(ctx, k.name, id), q, append(slices.Clip(opts), InGroup(n))...)
+				if isOldGroup(err) && !yielded {
+					k.Leases(ctx, opts...)(yield)
+					return
+				}
 				if err != nil {
-					yield(LeaseItem{}, err)
+					yield(LeaseItem{}, k.explain(protocol.AsOldPosition(err)))
 					return
 				}
 				for _, l := range page.Leases {
-					if !yield(LeaseItem{Group: page.Proof.Group, Lease: l}, nil) {
+					if yielded = true; !yield(LeaseItem{Group: page.Proof.Group, Lease: l}, nil) {
 						return
 					}
 				}
@@ -228,16 +235,19 @@ func (k *Keyspace) Leases(ctx context.Context, opts ...Option) iter.Seq2[LeaseIt
 	}
 }
 
-func (k *Keyspace) leaseShards(ctx context.Context, opts []Option) (list []uint32, err error) {
+func (k *Keyspace) leaseShards(ctx context.Context, opts []Option) (keyspaceID uint64, list []uint32, err error) {
 	o, err := k.readOptions(ctx, opts)
 	if err != nil {
-		return nil, err
+		return 0, nil, err
 	}
-	ks, err := k.current(ctx, o.timeout)
-	if err == nil {
+	ctx, cancel := k.c.bounded(ctx, o.timeout)
+	defer cancel()
+	err = k.routed(ctx, func(ks shard.Keyspace) (err error) {
+		keyspaceID = ks.ID
 		list, err = shards(ks, "", o.shard)
-	}
-	return list, k.explain(err)
+		return err
+	})
+	return keyspaceID, list, err
 }
 
 // SetTTL makes a key expire after ttl, and never earlier. It replaces the TTL or the lease that the key

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/dialkv/dialkv/client/internal/needs"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
@@ -42,19 +44,19 @@ type MirrorConfig struct {
 // nothing and cannot fail; Age tells how old they may be. It is safe for concurrent use.
 type Mirror struct {
 	k       *Keyspace
-	ks      shard.Keyspace
 	cfg     MirrorConfig
-	groups  map[uint32]*mirrorGroup // by shard
-	parent  context.Context         // given to Keyspace.Mirror
+	parent  context.Context // given to Keyspace.Mirror
 	life    context.Context
 	end     context.CancelCauseFunc
 	running sync.WaitGroup
 
-	mu       sync.RWMutex   // guards the following fields and the groups
-	bytes    int            // of the items of all groups
-	scanning int            // bytes of the scans in progress
-	changed  wake.Broadcast // when items have changed
-	moved    wake.Broadcast // when the mark of a group has changed
+	mu       sync.RWMutex            // guards the following fields and the groups
+	ks       shard.Keyspace          // it and groups are replaced only while followAll does not run
+	groups   map[uint32]*mirrorGroup // by shard
+	bytes    int                     // of the items of all groups
+	scanning int                     // bytes of the scans in progress
+	changed  wake.Broadcast          // when items have changed
+	moved    wake.Broadcast          // when the mark of a group has changed
 }
 
 // mirrorGroup is the copy of one group.
@@ -73,7 +75,7 @@ type mirrorGroup struct {
 // Each group is followed on its own, so the writes of a transaction appear together, and writes of
 // different groups in any order. If a watch cannot go on, for example after Compacted, the mirror
 // scans its group again and shows the old items meanwhile. On ap the new items may be older, if the
-// only replica with some writes is unreachable.
+// only replica with some writes is unreachable. After a migration of the keyspace it scans all new groups.
 //
 // If the keys exceed cfg.MaxBytes, Mirror returns TooLarge; if they do later, the mirror ends.
 func (k *Keyspace) Mirror(ctx context.Context, cfg MirrorConfig) (*Mirror, error) {
@@ -83,34 +85,69 @@ func (k *Keyspace) Mirror(ctx context.Context, cfg MirrorConfig) (*Mirror, error
 	cfg.MaxBytes = cmp.Or(cfg.MaxBytes, defaultMirrorBytes)
 	k.recorder.Skip(k.name, "a Mirror")
 	m := &Mirror{k: k.forInternalUse(), cfg: cfg, parent: ctx}
-	timed, cancel := k.c.bounded(ctx, 0)
-	defer cancel()
-	var list []uint32
-	err := k.routed(timed, func(ks shard.Keyspace) (err error) {
-		if list, err = shards(ks, cfg.Prefix, nil); err != nil {
-			return err
-		}
-		m.ks, m.bytes, m.groups = ks, 0, make(map[uint32]*mirrorGroup)
-		for _, n := range list {
-			m.groups[n] = &mirrorGroup{}
-		}
-		return parallel(len(list), func(i int) error {
-			a := access{group: m.groupID(list[i]), keys: []needs.Span{needs.SpanOf(store.Query{Prefix: cfg.Prefix, Limit: 1})}}
-			_, err := k.withSession(timed, k.c.sessionIn(ctx), a, func(s *Session, wait time.Duration) error {
-				return m.load(protocol.WithSessionWait(ctx, wait), list[i], s.branchFor(a.group))
-			})
-			return err
-		})
-	})
-	if err != nil {
+	if err := m.loadAll(ctx, k.c.sessionIn(ctx)); err != nil {
 		return nil, err
 	}
 	m.life, m.end = context.WithCancelCause(tracing.Apart(ctx))
-	for _, n := range list {
-		m.running.Go(func() { m.end(m.keepCurrent(n)) })
-	}
-	m.running.Go(func() { m.end(m.proveAge(list)) })
+	m.running.Go(func() { m.end(m.run()) })
 	return m, nil
+}
+
+// loadAll scans the groups that the keyspace has now, and then replaces the whole copy.
+func (m *Mirror) loadAll(ctx context.Context, session *Session) error {
+	timed, cancel := m.k.c.bounded(ctx, 0)
+	defer cancel()
+	return m.k.routed(timed, func(ks shard.Keyspace) error {
+		if m.ks.ID != 0 && ks.Origin() != m.ks.Origin() {
+			return m.replaced()
+		}
+		ctx, list := protocol.WithKeyspaceID(ctx, ks.Name, ks.ID), ks.Shards(m.cfg.Prefix)
+		fresh := &Mirror{k: m.k, cfg: m.cfg, ks: ks, groups: make(map[uint32]*mirrorGroup)}
+		for _, n := range list {
+			fresh.groups[n] = &mirrorGroup{}
+		}
+		err := parallel(len(list), func(i int) error {
+			a := access{group: fresh.groupID(list[i]), keys: []needs.Span{needs.SpanOf(store.Query{Prefix: m.cfg.Prefix, Limit: 1})}}
+			_, err := m.k.withSession(timed, session, a, func(s *Session, wait time.Duration) error {
+				return fresh.load(protocol.WithSessionWait(ctx, wait), list[i], s.branchFor(a.group))
+			})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.ks, m.groups, m.bytes = ks, fresh.groups, fresh.bytes
+		m.changed.All()
+		m.moved.All()
+		return nil
+	})
+}
+
+// run follows the keyspace across migrations. It returns the error that ends the mirror.
+func (m *Mirror) run() error {
+	err := m.followAll()
+	for wait := time.Duration(0); isOldGroup(err) || scanMayHelp(err); wait = backoff(wait) {
+		if err := m.k.c.pause(m.life, wait); err != nil {
+			return err
+		}
+		if err = m.loadAll(m.life, &Session{isBranch: true}); err == nil {
+			err = m.followAll()
+		}
+	}
+	return err
+}
+
+// followAll keeps all groups current until one of them cannot continue.
+func (m *Mirror) followAll() error {
+	all, ctx := errgroup.WithContext(protocol.WithKeyspaceID(m.life, m.ks.Name, m.ks.ID))
+	list := m.ks.Shards(m.cfg.Prefix)
+	for _, n := range list {
+		all.Go(func() error { return m.keepCurrent(ctx, n) })
+	}
+	all.Go(func() error { return m.proveAge(ctx, list) })
+	return all.Wait()
 }
 
 func (m *Mirror) groupID(n uint32) store.GroupID { return store.GroupID{Keyspace: m.ks.ID, Shard: n} }
@@ -119,11 +156,11 @@ func (m *Mirror) groupID(n uint32) store.GroupID { return store.GroupID{Keyspace
 // owns the item. It has no Context, Remaining or Proof.
 func (m *Mirror) Get(key string) Item {
 	var item Item
+	m.mu.RLock()
 	if g := m.groups[m.ks.Shard(key)]; g != nil {
-		m.mu.RLock()
 		item = g.items[key]
-		m.mu.RUnlock()
 	}
+	m.mu.RUnlock()
 	item.Key = key
 	return mirrored(item)
 }
@@ -161,17 +198,16 @@ func (m *Mirror) Close() {
 	m.running.Wait()
 }
 
-// keepCurrent follows a group, and scans it again whenever that fails. It returns the error that ends
-// the mirror.
-func (m *Mirror) keepCurrent(n uint32) error {
-	err := m.follow(n)
+// keepCurrent follows a group, and scans it again whenever that fails. It returns once a scan cannot help.
+func (m *Mirror) keepCurrent(ctx context.Context, n uint32) error {
+	err := m.follow(ctx, n)
 	for wait := time.Duration(0); scanMayHelp(err); {
 		wait = backoff(wait)
-		if err := m.k.c.pause(m.life, wait); err != nil {
+		if err := m.k.c.pause(ctx, wait); err != nil {
 			return err
 		}
-		if err = m.load(m.life, n, &Session{isBranch: true}); err == nil {
-			err = m.follow(n)
+		if err = m.load(ctx, n, &Session{isBranch: true}); err == nil {
+			err = m.follow(ctx, n)
 		}
 	}
 	return err
@@ -241,7 +277,7 @@ func (m *Mirror) grow(delta int) error {
 }
 
 // follow applies the changes after the last scan of a group until that fails.
-func (m *Mirror) follow(n uint32) error {
+func (m *Mirror) follow(ctx context.Context, n uint32) error {
 	m.mu.RLock()
 	from, scanned := m.groups[n].at.revision+1, m.groups[n].scanned
 	m.mu.RUnlock()
@@ -257,19 +293,19 @@ func (m *Mirror) follow(n uint32) error {
 	} else {
 		q.From = from
 	}
-	w, err := m.k.Watch(m.life, q, opts...)
+	w, err := m.k.Watch(ctx, q, opts...)
 	if err != nil {
 		return err
 	}
 	defer w.Close()
 	for err == nil {
 		// A watch waits without end for a replica that has what it has seen.
-		ctx, cancel := context.WithTimeout(m.life, silence)
+		timed, cancel := context.WithTimeout(ctx, silence)
 		var change Change
-		if change, err = w.Next(ctx); err == nil {
+		if change, err = w.Next(timed); err == nil {
 			err = m.apply(n, change)
 		}
-		if err != nil && ctx.Err() != nil && m.life.Err() == nil {
+		if err != nil && timed.Err() != nil && ctx.Err() == nil {
 			err = store.Unavailable
 		}
 		cancel()

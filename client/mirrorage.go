@@ -91,32 +91,34 @@ func (m *Mirror) Age() time.Duration {
 
 // proveAge marks the state of each group in turn. A progress notice is no proof, because it does not
 // tell how old its replica is, or how long it was on its way.
-func (m *Mirror) proveAge(list []uint32) error {
+func (m *Mirror) proveAge(ctx context.Context, list []uint32) error {
 	for {
 		for _, n := range list {
-			if m.mark(n) != nil {
+			if err := m.mark(ctx, n); isOldGroup(err) {
+				return err // the watch may be at a replica that has missed the switch
+			} else if err != nil {
 				break // Age is that of the oldest group, so reading the others would not help
 			}
 		}
-		if err := m.k.c.pause(m.life, markInterval); err != nil {
+		if err := m.k.c.pause(ctx, markInterval); err != nil {
 			return err
 		}
 	}
 }
 
 // mark reads the present state of a group, unless its watch still has to reach a recent one.
-func (m *Mirror) mark(n uint32) error {
+func (m *Mirror) mark(ctx context.Context, n uint32) error {
 	m.mu.RLock()
 	g := *m.groups[n]
 	m.mu.RUnlock()
 	if g.pending != nil && time.Since(g.pending.time) < mirrorSilence {
 		return nil
 	}
-	r := m.k.c.marks.get(markKey{group: m.groupID(n), user: protocol.UserOf(m.life)}, func() (mark, error) { return m.readMark(n) })
+	r := m.k.c.marks.get(markKey{group: m.groupID(n), user: protocol.UserOf(ctx)}, func() (mark, error) { return m.readMark(ctx, n) })
 	select {
 	case <-r.done:
-	case <-m.life.Done():
-		return store.Expired(m.life, "the state of the group")
+	case <-ctx.Done():
+		return store.Expired(ctx, "the state of the group")
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -129,10 +131,10 @@ func (m *Mirror) mark(n uint32) error {
 }
 
 // readMark reads the present state of a group.
-func (m *Mirror) readMark(n uint32) (mark, error) {
+func (m *Mirror) readMark(ctx context.Context, n uint32) (mark, error) {
 	began, session := time.Now(), &Session{isBranch: true}
 	q := position(store.WatchQuery{Prefix: m.cfg.Prefix})
-	page, err := m.k.Read(m.life, q, InGroup(n), In(session), Bounded(markBound), WithTimeout(m.k.c.cfg.Timeout))
+	page, err := m.k.Read(ctx, q, InGroup(n), In(session), Bounded(markBound), WithTimeout(m.k.c.cfg.Timeout))
 	if err == nil && page.Proof.Group != m.groupID(n) {
 		err = m.replaced()
 	}
@@ -206,21 +208,20 @@ func (m *Mirror) Changed() <-chan struct{} {
 // A write outside the prefix may take a second. So may one of a client with Config.At on ap.
 func (m *Mirror) Await(ctx context.Context, r Result) error {
 	group := r.Proof.Group
-	if group.Keyspace != m.ks.ID {
+	ctx, cancel := m.k.c.bounded(ctx, 0)
+	defer cancel()
+	if own, err := m.isOwn(ctx, group.Keyspace); err != nil {
+		return asCall(m.k.explain(err), "mirror")
+	} else if !own {
 		return asCall(invalid("the result is not of a write to the mirror's keyspace", "the Result of Put, Delete or Update"), "mirror")
-	}
-	if m.groups[group.Shard] == nil {
-		return nil
 	}
 	written := &Session{}
 	if err := written.read(m.k.c.router.Topology(), answer{group: group, entry: r.entry}); err != nil {
 		return err
 	}
 	want := mark{time: time.Now(), revision: r.Revision, token: written.Token()}
-	ctx, cancel := m.k.c.bounded(ctx, 0)
-	defer cancel()
 	for {
-		moved := m.awaitMark(group.Shard, want, m.ks.Mode == store.CP || r.entry != nil)
+		moved := m.awaitMark(group, want, r.entry != nil)
 		if moved == nil {
 			return nil
 		}
@@ -234,13 +235,32 @@ func (m *Mirror) Await(ctx context.Context, r Result) error {
 	}
 }
 
-// awaitMark returns nil if a group includes the mark, and otherwise a channel that is closed when the group has
-// moved on. If the mark is not exact, only its time counts.
-func (m *Mirror) awaitMark(n uint32, want mark, exact bool) <-chan struct{} {
+// isOwn reports whether the ID is that of the mirror's keyspace, before or after a migration.
+func (m *Mirror) isOwn(ctx context.Context, id uint64) (bool, error) {
+	m.mu.RLock()
+	ks := m.ks
+	m.mu.RUnlock()
+	if id > ks.ID {
+		now, err := m.k.c.lookUp(ctx, ks.Name)
+		if err != nil || now.Origin() != ks.Origin() {
+			return false, err
+		}
+		ks = now
+	}
+	return id == ks.ID || ks.MigratedFrom(id) && !listed(m.k.c.router.Topology(), id), nil
+}
+
+// awaitMark returns nil if the copy includes the mark of a group, and otherwise a channel that is closed when the
+// copy has moved on. Of an ap mark without an entry, only the time counts.
+func (m *Mirror) awaitMark(group store.GroupID, want mark, hasEntry bool) <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	switch g := m.groups[group.Shard]; {
+	case group.Keyspace > m.ks.ID:
+	case group.Keyspace < m.ks.ID, g == nil: // new groups have all writes of the old ones
+		return nil
 	// The time also covers an ap write whose actor was closed since, and has no component of its own.
-	if at := m.groups[n].at; at.time.After(want.time) || exact && m.includes(n, at, want) {
+	case g.at.time.After(want.time), (hasEntry || m.ks.Mode == store.CP) && m.includes(group.Shard, g.at, want):
 		return nil
 	}
 	return m.moved.Next()

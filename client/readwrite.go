@@ -12,6 +12,8 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -46,6 +48,11 @@ func (k *Keyspace) read(ctx context.Context, q store.Query, o options) (page sto
 	}
 	err = k.routed(timed, func(ks shard.Keyspace) error {
 		page, err = k.readPage(timed, ks, q, o)
+		if misfitsMigrated(ks, err) {
+			if _, malformed := token.ParsePage(q.Page); malformed == nil {
+				return protocol.OldPosition()
+			}
+		}
 		return err
 	})
 	return page, err
@@ -134,7 +141,7 @@ func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (
 	if k.recorder != nil {
 		recordResult = k.recordWrite(o.session, c, fence != nil)
 	}
-	if k.c.dispatch.findsGroups() && hasKey(sent) && sent.Prefix == "" && o.write.lease == nil && o.write.read == 0 {
+	if k.c.dispatch.findsGroups() && hasKey(sent) && sent.Prefix == "" && o.write.lease == nil && o.write.read == 0 && protocol.KeyspaceIDOf(ctx, k.name) == 0 {
 		result, err = k.writeGroup(timed, shard.Keyspace{Name: k.name}, store.GroupID{}, sent, o.session)
 	} else {
 		err = k.routed(timed, func(ks shard.Keyspace) error {
@@ -229,7 +236,7 @@ func groupOf(ks shard.Keyspace, c store.Command, o options) (store.GroupID, erro
 	case o.shard != nil:
 		return store.GroupID{}, invalid("a write goes to the group of its key", "client.InGroup with a range")
 	case o.write.read != 0 && o.write.read != ks.ID:
-		return store.GroupID{}, &store.Error{Code: store.Conflict, Msg: "the key was read in another keyspace, or in an earlier one of this name", Try: "read it again"}
+		return store.GroupID{}, &store.Error{Code: store.Conflict, Msg: "the key was read in another keyspace, or before this one was migrated or created again", Try: "read it again"}
 	case lease != nil && lease.k.name != ks.Name:
 		return store.GroupID{}, invalid(fmt.Sprintf("the lease is of keyspace %q, not of %q", lease.k.name, ks.Name), "a lease of the key's keyspace")
 	case lease != nil && lease.k.replacedBy(ks):
@@ -255,7 +262,7 @@ func groupOfPrefix(ks shard.Keyspace, prefix, compared string, only *uint32) (st
 }
 
 func leaseOfDeleted() error {
-	return &store.Error{Code: store.NotFound, Msg: "the lease has ended with its keyspace, and another keyspace has the name now", Try: "a new lease"}
+	return &store.Error{Code: store.NotFound, Msg: "the lease has expired, because its keyspace was migrated, or deleted and created again", Try: "a new lease"}
 }
 
 func hasKey(c store.Command) (has bool) {

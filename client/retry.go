@@ -6,6 +6,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -28,7 +29,7 @@ func (p progress) after(op *operation, reach transport.Reach, err *store.Error) 
 	if op.repeatable != anywhere && (reach == transport.Unanswered || reach == transport.Answered && err.MaybeApplied()) {
 		p.maybeApplied = true
 	}
-	if wasReceived(reach, err) {
+	if wasReceived(reach, err) && err.Reason != keycopy.Paused {
 		p.received++
 	}
 	if err.Code == store.SessionUnreachable || err.Code == store.TooStale && !p.failsFast(op) {
@@ -103,9 +104,11 @@ func decide(op *operation, p progress, f failure) decision {
 		return decision{again: othersLeft && op.repeatable != inGroup}
 	case f.stage == noMembers, op.hedge, !p.last.Retryable():
 		return decision{}
+	case p.last.Reason == keycopy.Paused && op.repeatable == anywhere: // a write has waited at the node until its deadline
+		return f.backOff(decision{}, p.last)
 	case p.failsFast(op):
 		return decision{again: othersLeft && !op.needsLeader}
-	case p.last.Code == store.SessionUnreachable && op.repeatable != anywhere && f.timeLeft <= health.ShortestAttempt(f.roundTrip):
+	case (p.last.Code == store.SessionUnreachable || p.last.Reason == keycopy.Paused) && op.repeatable != anywhere && f.timeLeft <= health.ShortestAttempt(f.roundTrip):
 		return decision{} // a late attempt would turn the rejection into an unknown outcome
 	case p.last.Code == store.SessionUnreachable && f.briefWait:
 		return decision{again: true}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/store"
 )
@@ -100,6 +101,9 @@ func (k *call) plan(ctx context.Context) *store.Error {
 		moved := k.Reach == transport.Answered && k.progress.last.Code == store.Unavailable && len(k.keyspace.Members(k.group.Shard)) == 1
 		k.keyspace = k.c.discovery.Renew(ctx, k.keyspace, moved)
 	}
+	if (again || k.repeatable != anywhere) && k.c.wasMigrated(k.keyspace) { // a write may have waited for its number
+		return migrated()
+	}
 	members := k.keyspace.Members(k.group.Shard)
 	switch {
 	case k.prefersLeader:
@@ -178,7 +182,7 @@ func (k *call) learn(ctx context.Context) failure {
 		r.namedLeader = cmp.Or(err.Leader, r.namedLeader)
 		f.redirected = k.redirect(err.Leader)
 		f.leaderKnown = k.c.router.Leader(k.group) != ""
-	case err.Code == store.Unavailable:
+	case err.Code == store.Unavailable && err.Reason != keycopy.Paused:
 		k.c.discovery.RenewSoon(ctx)
 		if k.c.isLocal(k.Node) && k.servedLocally() {
 			now := time.Now()
@@ -239,6 +243,9 @@ func (k *call) enter(ctx context.Context) bool {
 	}
 	limit := k.c.cfg.Resilience.Bulkhead
 	err := k.places.AcquirePermitWithMaxWait(ctx, max(0, limit.Wait))
+	if errors.Is(err, bulkhead.ErrFull) && limit.Wait > 0 && k.c.mayBePaused(k.keyspace) {
+		err = k.places.AcquirePermit(ctx)
+	}
 	if err == nil {
 		return true
 	}

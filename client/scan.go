@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	keyrange "github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -125,18 +126,21 @@ func (s *Scanner) yieldItems(ctx context.Context, yield func(Item, error) bool) 
 // It takes OnProgress.
 //
 // Like Scan it reads pages, each with its own timeout, so the range may have any size. All pages of
-// a group count the same state. Different groups are counted at different moments.
+// a group count the same state. Different groups are counted at different moments. After a migration it starts again.
 func (k *Keyspace) Count(ctx context.Context, q store.Query, opts ...Option) (uint64, error) {
-	counter, opts := newKeyCounter(opts)
+	counter, rest := newKeyCounter(opts)
 	q.Count, q.CountStep, q.Limit, q.KeysOnly = true, cmp.Or(q.CountStep, keyrange.CountStep), 0, false
 	s := &scan{k: k, q: q}
-	err := s.begin(ctx, opts)
+	err := s.begin(ctx, rest)
 	if errors.Is(err, store.CountUnfinished) { // a node of an earlier release counts all at once, but lists keys in pages
 		s.q.Count, s.q.CountStep, s.q.KeysOnly = false, 0, true
-		err = s.begin(ctx, opts)
+		err = s.begin(ctx, rest)
 	}
 	if err == nil {
 		err = parallel(len(s.parts), func(i int) error { return s.count(ctx, s.parts[i], counter) })
+		if errors.Is(err, store.KeyspaceMigrated) && s.o.shard == nil && k.c.wasMigrated(s.ks) {
+			return k.Count(ctx, q, opts...)
+		}
 	}
 	if err != nil {
 		return 0, err
@@ -360,6 +364,9 @@ func (s *scan) fetch(ctx context.Context, shard uint32, q store.Query) (store.Pa
 	ctx, traced := s.k.begin(ctx, "scan")
 	ctx, cancel := s.k.c.bounded(ctx, s.o.timeout)
 	page, err := s.k.readPage(ctx, s.ks, q, options{shard: &shard, session: s.o.session})
+	if isOldGroup(err) {
+		err = cmp.Or(s.k.findSuccessor(ctx, s.ks, err), protocol.OldPosition())
+	}
 	cancel()
 	tracing.End(traced, err)
 	if err != nil {

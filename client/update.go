@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -43,8 +44,7 @@ func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]
 	}
 	ctx, cancel := limited(ctx, o.timeout, 0)
 	defer cancel()
-	mode, err := k.updateMode(ctx)
-	if err != nil {
+	if _, err := k.updateMode(ctx); err != nil {
 		return Result{}, asCall(k.explain(err), "update")
 	}
 	var release func() // of its turn
@@ -59,20 +59,12 @@ func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]
 		if err != nil {
 			return Result{}, err
 		}
-		cmd, err := replacement(mode, item, change)
-		if err != nil {
-			return Result{}, k.explain(err)
+		r, again, err := k.replace(ctx, item, change, o.write, opts)
+		if isOldGroup(err) {
+			continue
 		}
-		if cmd.Op == store.Delete && !item.Found {
-			return Result{Proof: item.Proof}, nil
-		}
-		if cmd.Op == store.Put && o.write.ttl == nil && o.write.lease == nil && !o.write.keepTTL {
-			k.keepExpiry(&cmd, item)
-		}
-		r, err := k.Write(ctx, cmd, forCommand(cmd, opts)...)
-		leaseEnded := cmd.Lease != 0 && errors.Is(err, store.NotFound) // and the key was deleted with it
-		if !keyChanged(err) && !leaseEnded && !errors.Is(err, store.TooManySiblings) {
-			return resultOf(r), err
+		if !again {
+			return r, err
 		}
 		wait := conflictWait(conflicts, time.Since(began))
 		// A write that the deadline interrupts has an unknown outcome, so a round needs enough time.
@@ -81,6 +73,28 @@ func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]
 		}
 		_ = k.c.pause(ctx, wait) // if ctx or the client has ended, the next read says so
 	}
+}
+
+// replace makes the write of an Update, and reports whether it has failed because of another writer.
+func (k *Keyspace) replace(ctx context.Context, item Item, change func(Item) ([]byte, error), w writeOptions, opts []Option) (_ Result, again bool, _ error) {
+	ctx = protocol.WithKeyspaceID(ctx, k.name, item.Proof.Group.Keyspace)
+	mode, err := k.updateMode(ctx)
+	if err != nil {
+		return Result{}, false, k.explain(err)
+	}
+	cmd, err := replacement(mode, item, change)
+	if err != nil {
+		return Result{}, false, k.explain(err)
+	}
+	if cmd.Op == store.Delete && !item.Found {
+		return Result{Proof: item.Proof}, false, nil
+	}
+	if cmd.Op == store.Put && w.ttl == nil && w.lease == nil && !w.keepTTL {
+		k.keepExpiry(&cmd, item)
+	}
+	r, err := k.Write(ctx, cmd, forCommand(cmd, opts)...)
+	leaseEnded := cmd.Lease != 0 && errors.Is(err, store.NotFound) // and the key was deleted with it
+	return resultOf(r), keyChanged(err) || leaseEnded || errors.Is(err, store.TooManySiblings), err
 }
 
 // awaitTurn is turns.take with a limit. After that the update goes on out of turn, so a function that is slow,

@@ -91,32 +91,44 @@ func (w *Watch) establish(q store.WatchQuery, o options) (err error) {
 	defer cancel()
 	ctx, traced := k.begin(ctx, "watch")
 	defer func() { tracing.End(traced, err) }()
-	return k.routed(ctx, func(ks shard.Keyspace) error {
-		groups, err := watched(ks, q, o.shard)
-		if err != nil {
-			return err
+	return k.explain(protocol.AsOldPosition(k.routed(ctx, func(ks shard.Keyspace) error {
+		if o.since != nil && k.c.predatesMigration(*o.since, ks) {
+			return protocol.OldPosition()
 		}
-		watcher := k.c.watches.NewWatcher(watch.Options{
-			Keyspace: ks, Query: q, Session: watchSession{o.session},
-			Progress: o.progress, NoticeInterval: protocol.NoticeIntervalOf(ctx),
-		})
-		err = parallel(len(groups), func(i int) error {
-			start, err := k.watchStart(ctx, ks, groups[i], q, o)
-			if err != nil {
-				return err
-			}
-			return watcher.Add(w.life, ctx, start)
-		})
-		if err != nil {
-			watcher.Abort()
-			return err
+		err := w.connect(ctx, ks, q, o)
+		if q.From > 1 && misfitsMigrated(ks, err) {
+			return protocol.OldPosition()
 		}
-		w.watcher = watcher
-		if ks.Mode == store.AP {
-			w.keep = ks.ID
-		}
-		return nil
+		return err
+	})))
+}
+
+func (w *Watch) connect(ctx context.Context, ks shard.Keyspace, q store.WatchQuery, o options) error {
+	k := w.k
+	groups, err := watched(ks, q, o.shard)
+	if err != nil {
+		return err
+	}
+	watcher := k.c.watches.NewWatcher(watch.Options{
+		Keyspace: ks, Query: q, Session: watchSession{o.session},
+		Progress: o.progress, NoticeInterval: protocol.NoticeIntervalOf(ctx),
 	})
+	err = parallel(len(groups), func(i int) error {
+		start, err := k.watchStart(ctx, ks, groups[i], q, o)
+		if err != nil {
+			return err
+		}
+		return watcher.Add(w.life, ctx, start)
+	})
+	if err != nil {
+		watcher.Abort()
+		return err
+	}
+	w.watcher = watcher
+	if ks.Mode == store.AP {
+		w.keep = ks.ID
+	}
+	return nil
 }
 
 // Next returns the next change, which the session of the watch covers from then on.
@@ -127,8 +139,9 @@ func (w *Watch) establish(q store.WatchQuery, o options) (err error) {
 //
 // Any other error ends the watch, is not retryable, and is returned by all later calls: Canceled, if
 // the watch or the client was closed (ErrClosed) or the context of the watch has ended; Compacted, if
-// the group no longer has the next changes; WritesLost, if a crash has lost ap writes that the watch has
-// passed; NoSuchKeyspace; TokenMismatch; ClusterReplaced; Denied; Invalid.
+// the group no longer has the next changes, with the reason KeyspaceMigrated if the groups or the mode have changed;
+// WritesLost, if a crash has lost ap writes that the watch has passed;
+// NoSuchKeyspace; TokenMismatch; ClusterReplaced; Denied; Invalid.
 func (w *Watch) Next(ctx context.Context) (Change, error) {
 	for !w.ended() {
 		u, outage := w.watcher.Take()
@@ -178,7 +191,7 @@ func (w *Watch) ended() bool {
 // consume adds an update to the session, and returns its Resume. An error ends the watch.
 func (w *Watch) consume(ctx context.Context, u *watch.Update) (resume string, err error) {
 	if u.Err != nil {
-		return "", w.k.explain(w.k.c.forCaller(w.life, u.Err))
+		return "", w.k.explain(w.k.c.forCaller(w.life, protocol.AsOldPosition(u.Err)))
 	}
 	resume, err = w.watcher.Consume(u)
 	if err != nil {

@@ -26,6 +26,7 @@ type Service struct {
 	client  *client.Client
 	begin   Begin
 	watches atomic.Int64 // open
+	ages    keyspaceAges
 }
 
 // Begin begins the span of a request whose trace context is in ctx. Begin may be nil, and may
@@ -65,6 +66,7 @@ func (s *Service) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResp
 		var q store.Query
 		var page store.Page
 		if q, err = protocol.FromQuery(r); err == nil {
+			ctx = s.withKeyspaceID(ctx, r.GetKeyspace(), r.GetKeyspaceId(), q.Scan())
 			page, err = keyspace.Read(ctx, q, ofRange(session, q.Scan(), r.GetShard())...)
 		}
 		response = protocol.ToPage(page)
@@ -88,7 +90,9 @@ func (s *Service) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteR
 		var c store.Command
 		var result store.Result
 		if c, err = protocol.FromCommand(r); err == nil {
-			result, err = keyspace.Write(ctx, c, ofRange(session, c.Key == "" && c.Op != store.Transact, r.GetShard())...)
+			ranged := c.Key == "" && c.Op != store.Transact
+			ctx = s.withKeyspaceID(ctx, r.GetKeyspace(), r.GetKeyspaceId(), ranged)
+			result, err = keyspace.Write(ctx, c, ofRange(session, ranged, r.GetShard())...)
 		}
 		response = protocol.ToResult(result)
 	}

@@ -49,7 +49,7 @@ func (s *Service) watch(k *client.Keyspace, session *client.Session, r *kvpb.Wat
 	if r.Since != nil {
 		opts = append(opts, client.Since(r.GetSince()))
 	}
-	w, err := k.Watch(ctx, q, opts...)
+	w, err := k.Watch(protocol.WithKeyspaceID(ctx, k.Name(), r.GetKeyspaceId()), q, opts...)
 	if err != nil {
 		return err
 	}

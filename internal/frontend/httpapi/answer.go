@@ -109,6 +109,9 @@ var asRequests = strings.NewReplacer(
 )
 
 func hintOf(e *store.Error) string {
+	if e.Reason == store.ReadOnly { // only kvctl can change that
+		return e.Try
+	}
 	try := asRequests.Replace(e.Try)
 	if strings.Contains(try, "client.") || strings.Contains(try, "--") && !strings.Contains(try, "kvnode --") {
 		try = ""

@@ -14,6 +14,8 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -32,15 +34,15 @@ func (c *call) watch() (any, error) {
 	if err := c.occupy(c.api.watches); err != nil {
 		return nil, err
 	}
-	mode, err := c.keyspace.Mode(c.Context())
+	ks, err := c.currentKeyspace()
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(protocol.WithNoticeInterval(c.Context(), noticeInterval))
 	defer cancel()
-	s := &eventStream{call: c, mode: mode, changes: make(chan changeOrError), reached: make(map[uint32]uint64)}
+	s := &eventStream{call: c, mode: ks.Mode, changes: make(chan changeOrError), reached: make(map[uint32]uint64)}
 	defer s.close()
-	if err := s.open(ctx, q); err != nil {
+	if err := s.open(protocol.WithKeyspaceID(ctx, ks.Name, ks.ID), ks, q); err != nil {
 		return nil, err
 	}
 	if c.refuseRead() {
@@ -81,19 +83,23 @@ type eventStream struct {
 
 // open establishes the watches. An ap keyspace has one, whose changes tell how to continue it. A cp
 // keyspace has one for each group, because a watch continues at a revision of its group.
-func (s *eventStream) open(ctx context.Context, q store.WatchQuery) error {
+func (s *eventStream) open(ctx context.Context, ks shard.Keyspace, q store.WatchQuery) error {
 	last := s.Header.Get("Last-Event-ID")
+	shards := ks.Shards(q.Prefix)
+	if q.Key != "" {
+		shards = []uint32{ks.Shard(q.Key)}
+	}
+	misfit := last == "" && q.From > 1 && (s.mode == store.AP || len(shards) > 1)
+	if ks.OriginID != 0 && (misfit || predatesMigration(last, ks)) {
+		return protocol.OldPosition()
+	}
 	if s.mode == store.AP {
 		return s.openAP(ctx, q, last)
 	}
-	keyspaceID, shards, err := s.shards(ctx, q)
-	if err != nil {
-		return err
-	}
-	if last == "" && q.From > 1 && len(shards) > 1 {
+	if misfit {
 		return invalid("from=1, or a prefix with a {tag}", "the watch begins at revision %d, and it is of %d groups, each with revisions of its own", q.From, len(shards))
 	}
-	after, err := parseID(last, keyspaceID, shards)
+	after, err := parseID(last, ks.ID, shards)
 	for _, n := range shards {
 		if last != "" {
 			q.From = after[n] + 1
@@ -128,20 +134,28 @@ func (s *eventStream) begin(ctx context.Context, q store.WatchQuery, opts ...cli
 	return err
 }
 
-// shards returns the ID of the keyspace, and the groups of a watch.
-func (s *eventStream) shards(ctx context.Context, q store.WatchQuery) (keyspaceID uint64, list []uint32, err error) {
-	known, err := s.client.Topology(ctx)
-	if err != nil {
-		return 0, nil, err
+// currentKeyspace returns the keyspace of the call as the node knows it now.
+func (c *call) currentKeyspace() (shard.Keyspace, error) {
+	if _, err := c.keyspace.Mode(c.Context()); err != nil { // asks the catalog for a keyspace that was just created
+		return shard.Keyspace{}, err
 	}
-	k, ok := known.Keyspace(s.keyspace.Name())
-	switch {
-	case !ok:
-		return 0, nil, &store.Error{Code: store.NoSuchKeyspace, Op: "watch", Keyspace: s.keyspace.Name()}
-	case q.Key != "":
-		return k.ID, []uint32{k.Shard(q.Key)}, nil
+	known, err := c.client.Topology(c.Context())
+	k, ok := known.Keyspace(c.keyspace.Name())
+	if err == nil && !ok {
+		err = &store.Error{Code: store.NoSuchKeyspace, Op: "watch", Keyspace: c.keyspace.Name()}
 	}
-	return k.ID, k.Shards(q.Prefix), nil
+	return k, err
+}
+
+// predatesMigration reports whether an event ID is from earlier cp groups of the keyspace, or from before it became
+// cp. The client recognizes the IDs of earlier ap groups.
+func predatesMigration(id string, ks shard.Keyspace) bool {
+	var first, keyspaceID uint64
+	if _, err := fmt.Sscanf(id, "%d-%d.", &first, &keyspaceID); err == nil {
+		return ks.MigratedFrom(keyspaceID)
+	}
+	_, err := token.Parse(id)
+	return id != "" && err == nil && ks.Mode == store.CP
 }
 
 // idAfter returns the ID of a change. On cp it is SHARD-REVISION for each group, with dots between them.

@@ -183,6 +183,8 @@ func kindOf(e *store.Error) string {
 		return "UNKNOWN"
 	case e.Code == store.Unauthenticated:
 		return "NOAUTH"
+	case e.Reason == store.ReadOnly:
+		return "READONLY"
 	case e.Code == store.Denied:
 		return "NOPERM"
 	case e.Reason == store.KeyspaceFull: // as Redis does at maxmemory

@@ -221,6 +221,10 @@ func clip(arg []byte) string { return string(arg[:min(len(arg), 128)]) }
 // onlyCP returns an error in an ap keyspace, whose replicas cannot do it as one step.
 func (t *target) onlyCP(ctx context.Context, what, try string) error {
 	mode, err := t.keyspace.Mode(ctx)
+	if err == nil && mode != store.CP { // it may have just been converted
+		_, _ = t.cluster.Topology(ctx) // on failure the known mode counts
+		mode, err = t.keyspace.Mode(ctx)
+	}
 	if err == nil && mode != store.CP {
 		err = &store.Error{Code: store.Unsupported, Keyspace: t.keyspace.Name(), Msg: what + " needs a cp keyspace, because replicas of an ap keyspace take writes at the same time", Try: try}
 	}

@@ -3,6 +3,7 @@ package redis
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"unicode/utf8"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
@@ -20,20 +22,24 @@ const pageReaders = 16
 // firstItems returns up to q.Limit items from the beginning of a range, and the key at which the rest begins,
 // or "". Unlike a scan, it leaves no view open at the replicas, which keep only a few.
 func (t *target) firstItems(ctx context.Context, q store.Query, opts ...client.Option) (items []store.Item, next string, err error) {
-	shards, err := t.shardsOf(ctx, q.Prefix)
+	topology, err := t.cluster.Topology(ctx)
 	if err != nil {
 		return nil, "", err
 	}
+	ks, _ := topology.Keyspace(t.keyspace.Name()) // if the keyspace is gone, the read says so
+	shards := ks.Shards(q.Prefix)
 	found, rest := make([][]store.Item, len(shards)), make([]string, len(shards))
 	var readers errgroup.Group
 	readers.SetLimit(pageReaders)
 	for i, s := range shards {
 		readers.Go(func() (err error) {
-			found[i], rest[i], err = t.firstPage(ctx, q, append(slices.Clip(opts), client.InGroup(s)))
+			found[i], rest[i], err = t.firstPage(protocol.WithKeyspaceID(ctx, ks.Name, ks.ID), q, append(slices.Clip(opts), client.InGroup(s)))
 			return err
 		})
 	}
-	if err := readers.Wait(); err != nil {
+	if err := readers.Wait(); errors.Is(err, store.KeyspaceMigrated) {
+		return t.firstItems(ctx, q, opts...)
+	} else if err != nil {
 		return nil, "", err
 	}
 	for _, key := range rest {
@@ -62,16 +68,6 @@ func (t *target) firstPage(ctx context.Context, q store.Query, opts []client.Opt
 	q.Page = at.Encode()
 	_, _ = t.keyspace.Read(ctx, q, opts...) // otherwise the view ends after a minute
 	return page.Items, next, nil
-}
-
-// shardsOf returns the groups that may have keys with the prefix.
-func (t *target) shardsOf(ctx context.Context, prefix string) ([]uint32, error) {
-	topology, err := t.cluster.Topology(ctx)
-	if err != nil {
-		return nil, err
-	}
-	ks, _ := topology.Keyspace(t.keyspace.Name()) // if the keyspace is gone, the read says so
-	return ks.Shards(prefix), nil
 }
 
 func (k *call) dbSize() error {

@@ -41,6 +41,9 @@ func (k *call) noteRefusal(err error) {
 func (k *call) needKeyspace() error {
 	switch r := k.conn.refused; {
 	case k.keyspace != nil:
+		if policy, err := k.keyspace.Policy(k.ctx); err == nil { // a conversion changes it; the command reports an error
+			k.policy = policy
+		}
 		return nil
 	case r == nil:
 		return k.useKeyspace("0")

@@ -83,7 +83,6 @@ func (s *site) contentsAt(node string) map[string]client.Item {
 	c, err := s.Client(s.ctx(), node)
 	s.must(nil, err)
 	defer c.Close()
-	s.must(c.Keyspace("jobs").Get(s.ctx(), "any", client.At(store.Eventual))) // so that the node's client knows the groups
 	items := map[string]client.Item{}
 	for item, err := range c.Keyspace("jobs").Scan(s.ctx(), store.Query{}, client.At(store.Eventual)) {
 		s.must(nil, err)

@@ -305,6 +305,7 @@ func (n *Node) followPlacement(ctx context.Context) error {
 		}
 		t := n.catalog.Topology()
 		n.sessions.NoteKeyspaces(t)
+		n.front.NoteKeyspaces(t)
 		n.book.Learn(t.Nodes)
 		n.book.Forget(n.catalog.Removed)
 		if err := n.replicas.Reconcile(ctx, t); err != nil {

@@ -51,6 +51,7 @@ type parts struct {
 	balancer   *placement.Balancer
 	sessions   *sessions.Service
 	quotas     *quota.Checker
+	front      *gateway.Service
 	migrations *migration.Service
 }
 
@@ -170,7 +171,8 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	kvpb.RegisterBackupServer(p.server, administration.Backup())
 	kvpb.RegisterMigrationServer(p.server, p.migrations)
 	kvpb.RegisterScriptsServer(p.server, n.frontends.Scripts())
-	kvpb.RegisterFrontServer(p.server, gateway.New(p.own, n.tracing.Begin))
+	p.front = gateway.New(p.own, n.tracing.Begin)
+	kvpb.RegisterFrontServer(p.server, p.front)
 }
 
 // refresh updates the topology for clients, once the node has one.

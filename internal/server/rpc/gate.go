@@ -35,10 +35,7 @@ func (s *kv) writeThroughGate(ctx context.Context, at *place, c store.Command, d
 	}
 }
 
-// fromBeforeMigration returns the error for a context or a position of the keyspace's earlier groups.
-func fromBeforeMigration(code store.Code, what, try string) error {
-	return &store.Error{
-		Code: code, Reason: store.KeyspaceMigrated, Try: try,
-		Msg: "the " + what + " is from before a change of the keyspace's groups or mode",
-	}
+var errOldContext = &store.Error{
+	Code: store.Conflict, Reason: store.KeyspaceMigrated, Try: "read the key again",
+	Msg: "the context is from before a change of the keyspace's groups or mode",
 }

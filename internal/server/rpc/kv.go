@@ -206,7 +206,7 @@ func (s *kv) prepare(ctx context.Context, at *place, c *store.Command) (deps tok
 	}
 	c.After = at.session.For(at.group, store.LevelDefault)
 	if len(c.Context) > 0 && at.keyspace.MigratedFrom(token.GroupOfContext(c.Context).Keyspace) {
-		return deps, fromBeforeMigration(store.Conflict, "context", "read the key again")
+		return deps, errOldContext
 	}
 	if at.keyspace.Mode == store.AP {
 		c.W = cmp.Or(c.W, at.keyspace.W) // the replica knows only the w with which it was opened

@@ -158,6 +158,9 @@ func (p *place) explain(op, keyspace string, err error) *kvpb.Error {
 	if err == nil {
 		return nil
 	}
+	if op == "watch" {
+		err = protocol.AsOldPosition(err)
+	}
 	return protocol.ToError(store.AsError(err).WithCall(op, keyspace, p.group, p.topology.Node))
 }
 

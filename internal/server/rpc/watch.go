@@ -111,6 +111,8 @@ func (p *place) watch(ctx context.Context, r *kvpb.WatchRequest) (changes store.
 		if begin.Revision, err = p.resumeAfter(&q, r.GetSince()); err != nil {
 			return nil, begin, err
 		}
+	case q.From > 1 && q.From <= p.keyspace.FirstRevision && p.keyspace.OriginID != 0:
+		return nil, begin, protocol.OldPosition()
 	case q.From > 0:
 		begin.Revision = q.From - 1
 	default:
@@ -139,7 +141,7 @@ func (p *place) resumeAfter(q *store.WatchQuery, since string) (uint64, error) {
 	}
 	if q.Since = t.For(p.group, store.Monotonic); q.Since == nil {
 		if p.keyspace.OriginID != 0 { // even a scan of an empty group has left an entry since
-			return 0, fromBeforeMigration(store.Compacted, "position", "scan again, and watch from there")
+			return 0, protocol.OldPosition()
 		}
 		q.From = 1
 	}
