@@ -63,6 +63,8 @@ func TestCallsThatNeedAMajority(t *testing.T) {
 		"the leader is unknown":         "0 network cut=A|n1 {down=n1/}; 6 put mode=cp in=A",
 		"a write session is restored":   "{/0 restore;} 1 network; 7 put mode=cp in=A node=n1 code=SessionExpired",
 		"it expires only once":          "0 restore; 1 network; 2 put mode=cp in=A node={n1/n2} code=SessionExpired; 7 put mode=cp in=A node=n1 code=SessionExpired",
+		"100 groups take 4 s to open":   "0 network groups=50 down=n3 started=n1; {9/8.9} put mode=cp in=A",
+		"but only on cp":                "0 network groups=50 down=n3 started=n1; 6 put in=A {w=majority/mode=cp}",
 		"an emptied replica":            "0 network memory=yes down=n3 {/started=n1}; 11 put in=A w=majority",
 	})
 }

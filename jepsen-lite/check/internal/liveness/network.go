@@ -66,7 +66,7 @@ func periodsOf(h *history.History) (periods []*period) {
 	return periods
 }
 
-// newGroup applies the two exceptions for a replica whose node has restarted. before is the group in the previous
+// newGroup applies the exceptions for a replica whose node has restarted. before is the group in the previous
 // period, or nil.
 func (p *period) newGroup(k history.Placement, shard int, catalog, before *group) *group {
 	members := k.Members[shard]
@@ -91,8 +91,30 @@ func (p *period) newGroup(k history.Placement, shard int, catalog, before *group
 	if (recoverable || k.InMemory) && len(unaffected) < len(g.serving) {
 		g.since += p.Grace
 	}
+	if g.cp {
+		g.since += p.openingTime(members)
+	}
 	p.findMajorities(g)
 	return g
+}
+
+// opensPerSecond is the rate at which a node opens cp replicas after its start.
+const opensPerSecond = 25
+
+// openingTime returns the whole seconds that the restarted nodes among members take to open all their replicas.
+func (p *period) openingTime(members []string) (longest time.Duration) {
+	for _, node := range filter(members, func(node string) bool { return slices.Contains(p.Started, node) }) {
+		groups := 0
+		for _, k := range p.Keyspaces {
+			for _, of := range k.Members {
+				if slices.Contains(of, node) {
+					groups++
+				}
+			}
+		}
+		longest = max(longest, time.Duration(groups/opensPerSecond)*time.Second)
+	}
+	return longest
 }
 
 // findMajorities sets the majorities and the possible leaders of a group.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -84,7 +85,8 @@ func network(at time.Duration, f map[string]string) object {
 			}
 		}
 	}
-	members := [][]string{list(f["members"]), list(f["members"])}
+	groups, _ := strconv.Atoi(cmp.Or(f["groups"], "2"))
+	members := slices.Repeat([][]string{list(f["members"])}, groups)
 	return object{
 		"since_ns": at, "nodes": list("n1,n2,n3"), "down": list(f["down"]), "started": list(f["started"]), "cut": cut,
 		"grace_ns": 5 * time.Second, "convergence_ns": 7 * time.Second, "virtual": f["time"] != "real",
