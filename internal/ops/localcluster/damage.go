@@ -11,9 +11,11 @@ import (
 
 // Damage damages the storage engine of a node that is down, and returns where.
 func (m *Memory) Damage(name string, do engine.Damage) (where string, err error) {
+	m.damaging <- struct{}{}
+	defer func() { <-m.damaging }()
 	m.mu.Lock()
-	defer m.mu.Unlock()
 	disk := m.disks[name]
+	m.mu.Unlock()
 	if disk == nil {
 		return "", notDown(name)
 	}

@@ -73,6 +73,8 @@ type Memory struct {
 	tap     tap.Tap
 
 	wrongCache atomic.Pointer[error]
+	// damaging is held while Damage uses a disk. That may sleep, and virtual time stops while a mutex is awaited.
+	damaging chan struct{}
 
 	mu      sync.Mutex
 	names   []string
@@ -115,8 +117,8 @@ func NewMemory(ctx context.Context, cfg MemoryConfig) (*Memory, error) {
 	}
 	m := &Memory{
 		cfg:     cfg,
-		clients: new(link.Rules),
-		nodes:   make(map[string]*running), disks: make(map[string]*vfs.MemFS), faults: make(map[string]*diskFaults),
+		clients: new(link.Rules), damaging: make(chan struct{}, 1),
+		nodes: make(map[string]*running), disks: make(map[string]*vfs.MemFS), faults: make(map[string]*diskFaults),
 		unmounted: make(map[string]*vfs.MemFS), backups: make(map[string]*vfs.MemFS),
 	}
 	network := link.NetworkConfig{Seed: cfg.Seed, Latency: cfg.Latency, Jitter: cfg.Jitter}
@@ -168,6 +170,8 @@ func (m *Memory) seeds(name string) []string {
 
 // start runs a node on a disk. The node runs until it is stopped, not until ctx ends.
 func (m *Memory) start(ctx context.Context, name string, disk *vfs.MemFS, seeds []string) error {
+	m.damaging <- struct{}{} // waits for Damage
+	<-m.damaging
 	if m.certs != nil {
 		if err := m.certs.addNode(name); err != nil {
 			return err
