@@ -50,6 +50,7 @@ type Keyspace struct {
 
 	FirstRevision uint64     // cp: of each group while it is empty; ap: above its former cp revisions; known to nodes only
 	FromBackup    bool       // it is or was filled by the restore of a backup; known to nodes only
+	FormerIDs     []uint64   // before its latest migrations; known to nodes only
 	Paused        bool       // calls wait for the decision of a migration; known to nodes only
 	Migration     *Migration // set in the staging keyspace of a migration; known to nodes only
 }

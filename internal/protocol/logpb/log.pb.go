@@ -4715,7 +4715,8 @@ type CatalogKeyspace struct {
 	LeaderZone    string                 `protobuf:"bytes,11,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`           // cp
 	QuotaBytes    uint64                 `protobuf:"varint,12,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`
 	ReadOnly      bool                   `protobuf:"varint,13,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
-	OriginId      uint64                 `protobuf:"varint,14,opt,name=origin_id,json=originId,proto3" json:"origin_id,omitempty"` // its ID before the first migration, or 0
+	OriginId      uint64                 `protobuf:"varint,14,opt,name=origin_id,json=originId,proto3" json:"origin_id,omitempty"`           // its ID before the first migration, or 0
+	FormerIds     []uint64               `protobuf:"varint,18,rep,packed,name=former_ids,json=formerIds,proto3" json:"former_ids,omitempty"` // before its latest migrations
 	// Only in the staging keyspace of a migration.
 	SourceId      uint64 `protobuf:"varint,15,opt,name=source_id,json=sourceId,proto3" json:"source_id,omitempty"`
 	Coordinator   string `protobuf:"bytes,16,opt,name=coordinator,proto3" json:"coordinator,omitempty"`
@@ -4850,6 +4851,13 @@ func (x *CatalogKeyspace) GetOriginId() uint64 {
 		return x.OriginId
 	}
 	return 0
+}
+
+func (x *CatalogKeyspace) GetFormerIds() []uint64 {
+	if x != nil {
+		return x.FormerIds
+	}
+	return nil
 }
 
 func (x *CatalogKeyspace) GetSourceId() uint64 {
@@ -5675,7 +5683,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\rSTATE_LEAVING\x10\x01\x12\x0e\n" +
 	"\n" +
 	"STATE_DEAD\x10\x02\x12\x11\n" +
-	"\rSTATE_REMOVED\x10\x03\"\x89\x04\n" +
+	"\rSTATE_REMOVED\x10\x03\"\xa8\x04\n" +
 	"\x0fCatalogKeyspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -5695,7 +5703,9 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\vquota_bytes\x18\f \x01(\x04R\n" +
 	"quotaBytes\x12\x1b\n" +
 	"\tread_only\x18\r \x01(\bR\breadOnly\x12\x1b\n" +
-	"\torigin_id\x18\x0e \x01(\x04R\boriginId\x12\x1b\n" +
+	"\torigin_id\x18\x0e \x01(\x04R\boriginId\x12\x1d\n" +
+	"\n" +
+	"former_ids\x18\x12 \x03(\x04R\tformerIds\x12\x1b\n" +
 	"\tsource_id\x18\x0f \x01(\x04R\bsourceId\x12 \n" +
 	"\vcoordinator\x18\x10 \x01(\tR\vcoordinator\x12#\n" +
 	"\rsource_paused\x18\x11 \x01(\bR\fsourcePaused\"\xb6\x01\n" +

@@ -11,6 +11,9 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
+// maxFormerIDs limits Keyspace.FormerIDs. A restarted node asks the catalog's majority about tokens with an older ID.
+const maxFormerIDs = 64
+
 // deriveGates sets the gates of all keyspaces. A staging keyspace is always paused, and says whether its source is.
 func (v *view) deriveGates() {
 	v.gates = make(map[uint64]logpb.Gate, len(v.Keyspaces))
@@ -76,6 +79,7 @@ func PlanMigration(t shard.Topology, from shard.Keyspace, mode store.Mode, group
 func inherit(k, source shard.Keyspace) shard.Keyspace {
 	k.Name, k.OriginID, k.Migration = source.Name, source.Origin(), nil
 	k.Replicas, k.Quota, k.ReadOnly = source.Replicas, source.Quota, source.ReadOnly
+	k.FormerIDs = append([]uint64{source.ID}, source.FormerIDs[:min(len(source.FormerIDs), maxFormerIDs-1)]...)
 	if k.Mode == source.Mode {
 		k.W, k.LeaderZone = source.W, source.LeaderZone
 	}

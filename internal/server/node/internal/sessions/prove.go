@@ -91,6 +91,9 @@ func (s *Service) NoteKeyspaces(t shard.Topology) {
 	defer d.mu.Unlock()
 	for _, k := range t.Keyspaces {
 		d.known[k.ID] = true
+		for _, id := range k.FormerIDs { // sessions outlive migrations
+			d.known[id] = true
+		}
 	}
 }
 

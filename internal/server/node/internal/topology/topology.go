@@ -80,10 +80,14 @@ func (v *View) awaitUnpaused(ctx context.Context, id uint64, name string) (shard
 			}
 			return k, nil
 		}
+		leaderChanged := v.cfg.Replicas.System().LeaderChanged()
+		if ctx.Err() != nil || !v.cfg.Catalog.HasLeader() { // without a leader, other nodes learn the decision first
+			return k, keycopy.Rejection(logpb.Gate_GATE_PAUSED)
+		}
 		select {
 		case <-next:
+		case <-leaderChanged:
 		case <-ctx.Done():
-			return k, keycopy.Rejection(logpb.Gate_GATE_PAUSED)
 		}
 	}
 }

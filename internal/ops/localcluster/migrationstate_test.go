@@ -1,0 +1,122 @@
+package localcluster_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+func TestMigrationKeepsGrants(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s := securedSite(t)
+		user := s.user("worker")
+		for _, mode := range []string{"ap", "cp"} {
+			s.must(s.migrateAt(s.ctx(), "n1", &kvpb.MigrateRequest{Mode: mode}, nil))
+			s.must(user.Put(s.ctx(), "a/k", nil))
+			if _, err := user.Put(s.ctx(), mode+"/k", nil); !errors.Is(err, store.Denied) {
+				t.Errorf("a put without a grant: %v", err)
+			}
+			s.grant("worker", mode+"/", "write")
+			s.must(user.Put(s.ctx(), mode+"/k", nil))
+		}
+	})
+}
+
+func TestRevisionsGrowAcrossMigrationsDespiteASlowClock(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s, k := migrationSite(t, 0, client.KeyspaceConfig{Mode: store.CP})
+		var last uint64
+		for _, migrate := range []func(){
+			func() { s.migrate("", 4) },
+			func() { s.must(nil, s.Skew(s.ctx(), "n2", -time.Hour)); s.migrate("", 2) },
+			func() { s.migrate("ap", 2); s.migrate("cp", 2) },
+		} {
+			migrate()
+			r, err := k.Put(s.ctx(), "k", nil)
+			if err != nil || r.Revision <= last {
+				t.Fatalf("revision %d follows %d: %v", r.Revision, last, err)
+			}
+			last = r.Revision
+		}
+	})
+}
+
+func TestOldSessionWritesAtACutOffNodeAfterMigrations(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s, k := migrationSite(t, 0, client.KeyspaceConfig{Mode: store.AP})
+		session := client.In(s.client().NewSession())
+		for groups := range uint32(2) {
+			s.must(k.Put(s.ctx(), "k", nil, session))
+			s.migrate("", 2+groups)
+		}
+		at, heal := s.restartCutOff("n3")
+		defer heal()
+		s.must(at.Keyspace("jobs").Put(s.ctx(), "k", nil, session))
+	})
+}
+
+func TestMigrationKeepsDependenciesOnOtherKeyspaces(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s, k := migrationSite(t, 0, client.KeyspaceConfig{Mode: store.CP})
+		c := s.client()
+		// Dependencies on a keyspace without fsync do not settle.
+		other, err := c.CreateKeyspace(s.ctx(), client.KeyspaceConfig{Name: "other", Mode: store.AP, Durability: store.OS})
+		s.must(nil, err)
+		writer := client.In(c.NewSession())
+		cause, err := other.Put(s.ctx(), "cause", nil, writer)
+		s.must(nil, err)
+		s.must(k.Put(s.ctx(), "effect", nil, writer))
+		for _, mode := range []string{"ap", "cp"} {
+			s.migrate(mode, 2)
+			reader := c.NewSession()
+			s.must(k.Get(s.ctx(), "effect", client.In(reader), client.At(store.Causal)))
+			if seen := s.parse(reader); seen.For(cause.Proof.Group, store.Causal) == nil {
+				t.Errorf("a reader of the effect on %s does not depend on its cause", mode)
+			}
+		}
+	})
+}
+
+// n3 is cut off ever later in the pause, until the others switch without its knowledge.
+func TestReplicaThatMissesTheSwitchWaitsEvenAfterARestart(t *testing.T) {
+	linktest.Large(t)
+	for _, mode := range []store.Mode{store.CP, store.AP} {
+		t.Run(mode.String(), func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
+				const latency = 20 * time.Millisecond
+				s, k := migrationSite(t, latency, client.KeyspaceConfig{Mode: mode})
+				for delay := 10 * latency; ; delay += latency {
+					var cut *time.Timer
+					_, err := s.migrateAt(within(t, time.Minute), "n2", &kvpb.MigrateRequest{Groups: 2}, func(p kvpb.MigrateResponse_Phase) {
+						if p == kvpb.MigrateResponse_PHASE_PAUSE && cut == nil {
+							cut = time.AfterFunc(delay, func() { s.isolate("n3") })
+						}
+					})
+					if err == nil {
+						break
+					}
+					if delay > 40*latency {
+						t.Fatal(err)
+					}
+					s.must(nil, s.SetFaults(s.ctx(), nil))
+					time.Sleep(5 * time.Second)
+				}
+				s.must(nil, s.Kill(s.ctx(), "n3"))
+				at, heal := s.restartCutOff("n3")
+				_, readErr := at.Keyspace("jobs").Get(within(t, 3*time.Second), "k", client.At(store.Eventual))
+				_, writeErr := at.Keyspace("jobs").Put(within(t, 3*time.Second), "k", nil)
+				if !errors.Is(readErr, store.Unavailable) || !errors.Is(writeErr, store.Unavailable) {
+					t.Errorf("the old replica at n3 serves: get: %v; put: %v", readErr, writeErr)
+				}
+				s.must(k.Put(s.ctx(), "k", nil))
+				heal()
+				s.must(at.Keyspace("jobs").Put(s.ctx(), "k", nil))
+			})
+		})
+	}
+}
