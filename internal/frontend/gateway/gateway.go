@@ -66,7 +66,9 @@ func (s *Service) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResp
 		var q store.Query
 		var page store.Page
 		if q, err = protocol.FromQuery(r); err == nil {
-			ctx = s.withKeyspaceID(ctx, r.GetKeyspace(), r.GetKeyspaceId(), q.Scan())
+			ctx, err = s.withKeyspaceID(ctx, r.GetKeyspace(), r.GetKeyspaceId(), q.Scan())
+		}
+		if err == nil {
 			page, err = keyspace.Read(ctx, q, ofRange(session, q.Scan(), r.GetShard())...)
 		}
 		response = protocol.ToPage(page)
@@ -89,9 +91,12 @@ func (s *Service) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteR
 	if err == nil {
 		var c store.Command
 		var result store.Result
-		if c, err = protocol.FromCommand(r); err == nil {
-			ranged := c.Key == "" && c.Op != store.Transact
-			ctx = s.withKeyspaceID(ctx, r.GetKeyspace(), r.GetKeyspaceId(), ranged)
+		c, err = protocol.FromCommand(r)
+		ranged := c.Key == "" && c.Op != store.Transact
+		if err == nil {
+			ctx, err = s.withKeyspaceID(ctx, r.GetKeyspace(), r.GetKeyspaceId(), ranged)
+		}
+		if err == nil {
 			result, err = keyspace.Write(ctx, c, ofRange(session, ranged, r.GetShard())...)
 		}
 		response = protocol.ToResult(result)

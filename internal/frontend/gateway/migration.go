@@ -7,6 +7,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/store"
 )
 
 // topologyLag is the time within which a client learns of a migration: two of its periodic refreshes.
@@ -20,7 +21,7 @@ type keyspaceAges struct {
 
 type keyspaceAge struct {
 	id, origin uint64
-	since      time.Time
+	since      time.Time // zero if the node has known no other ID since its start
 }
 
 // NoteKeyspaces must be called with each new topology of the node.
@@ -29,9 +30,11 @@ func (s *Service) NoteKeyspaces(t shard.Topology) {
 	defer s.ages.mu.Unlock()
 	byName := make(map[string]keyspaceAge, len(t.Keyspaces))
 	for _, k := range t.Keyspaces {
-		if byName[k.Name] = s.ages.byName[k.Name]; byName[k.Name].id != k.ID {
-			byName[k.Name] = keyspaceAge{k.ID, k.Origin(), time.Now()}
+		age, known := s.ages.byName[k.Name]
+		if known && age.id != k.ID {
+			age.since = time.Now()
 		}
+		byName[k.Name] = keyspaceAge{k.ID, k.Origin(), age.since}
 	}
 	s.ages.byName = byName
 }
@@ -39,14 +42,20 @@ func (s *Service) NoteKeyspaces(t shard.Topology) {
 // withKeyspaceID ties a call to the keyspace ID from which its caller has derived it. Clients of earlier releases
 // name a shard without an ID, and would scan only some of the new groups. So they are presumed to mean the old
 // groups until they have had time to learn of a migration.
-func (s *Service) withKeyspaceID(ctx context.Context, name string, id uint64, namesShard bool) context.Context {
-	if id == 0 && namesShard {
-		s.ages.mu.Lock()
-		k := s.ages.byName[name]
-		s.ages.mu.Unlock()
-		if id = k.id; time.Since(k.since) < topologyLag {
-			id = k.origin
-		}
+func (s *Service) withKeyspaceID(ctx context.Context, name string, id uint64, namesShard bool) (context.Context, error) {
+	if id == 0 && !namesShard {
+		return ctx, nil
 	}
-	return protocol.WithKeyspaceID(ctx, name, id)
+	s.ages.mu.Lock()
+	k := s.ages.byName[name]
+	s.ages.mu.Unlock()
+	switch {
+	case id == 0 && time.Since(k.since) < topologyLag:
+		id = k.origin
+	case id == 0:
+		id = k.id
+	case id < k.origin: // the caller has also chosen the entries of its session for that ID
+		return ctx, &store.Error{Code: store.NoSuchKeyspace, Keyspace: name, Msg: "the keyspace was deleted, and another has its name now"}
+	}
+	return protocol.WithKeyspaceID(ctx, name, id), nil
 }
