@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -91,9 +93,23 @@ func (g *groupWatcher) connect(life, ctx context.Context) error {
 	return g.openStream(life, ctx, g.cursor)
 }
 
+// request returns the request for a stream that starts at a position. A migrated ap keyspace takes an empty
+// position for one of its earlier groups, so a watch of the whole log asks for the first write instead.
+func (g *groupWatcher) request(at cursor) (*kvpb.WatchRequest, error) {
+	r, err := at.request(g.query, g.node != "")
+	if err != nil || g.ks.OriginID == 0 || g.query.From != 1 || r.Since == nil {
+		return r, err
+	}
+	since, err := token.Parse(r.GetSince())
+	if err == nil && since.For(at.group, store.Monotonic) == nil {
+		r.From, r.Since = 1, nil
+	}
+	return r, err
+}
+
 // openStream opens a stream at a position. If it succeeds, it moves the cursor there.
 func (g *groupWatcher) openStream(life, ctx context.Context, at cursor) error {
-	r, err := at.request(g.query, g.node != "")
+	r, err := g.request(at)
 	if err != nil {
 		return err
 	}
@@ -115,7 +131,7 @@ func (g *groupWatcher) subscribe(ctx context.Context) bool {
 	if !g.manager.usesFeeds() {
 		return false
 	}
-	r, err := g.cursor.request(g.query, g.node != "")
+	r, err := g.request(g.cursor)
 	if err != nil {
 		return false
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -261,6 +262,28 @@ func TestHistoryBeginsAtARestoredSnapshot(t *testing.T) {
 		f.must(err)
 		if h, got := f.history(f.client(""), "k", 0); got != "" || h.Complete() {
 			t.Errorf("got %q: %s", got, h.Reach())
+		}
+	})
+}
+
+func TestHistoryBeginsAtAMigration(t *testing.T) {
+	inBothModes(t, 0, func(f *fixture) {
+		f.count("k", 1, 2)
+		admin, err := f.nodes.Admin("n1")
+		f.must(err)
+		stream, err := admin.Migrate(f.Context(), &kvpb.MigrateRequest{Name: "data", Groups: 3})
+		f.must(err)
+		for done := false; !done; {
+			progress, err := stream.Recv()
+			f.must(err)
+			done = progress.GetPhase() == kvpb.MigrateResponse_PHASE_DONE
+		}
+		f.count("k", 3, 3)
+		for _, c := range []*client.Client{f.c, f.client("n2")} {
+			h, got := f.history(c, "k", 0)
+			if want := map[store.Mode]string{store.CP: "3", store.AP: "3 2"}[h.Mode]; got != want || h.Complete() || !strings.Contains(h.Reach(), "not kept") {
+				f.Errorf("got %q: %s", got, h.Reach())
+			}
 		}
 	})
 }

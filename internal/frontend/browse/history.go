@@ -41,13 +41,14 @@ type History struct {
 	// Unconfirmed means that a replica of an ap group did not respond in time, and may hold other changes.
 	Unconfirmed bool
 
+	migrated bool // the groups were filled with copies of the keys, without their changes
 	volatile bool // the durability of the keyspace allows a restart to lose writes without a trace
 	hasGap   bool // in Changes, or among those that were omitted
 }
 
 // Complete reports whether Changes is known to have all changes since the keyspace was created.
 func (h *History) Complete() bool {
-	return h.From == 0 && h.Omitted == 0 && !h.hasGap && !h.volatile && !h.Unconfirmed
+	return h.From == 0 && h.Omitted == 0 && !h.hasGap && !h.migrated && !h.volatile && !h.Unconfirmed
 }
 
 // Reach returns a sentence that describes the beginning of the history, and each reason why it is not complete.
@@ -61,6 +62,8 @@ func (h *History) Reach() string {
 		parts[0] = fmt.Sprintf("The history goes back to write %d of the group; earlier changes are not kept", h.From)
 	case h.From > 0:
 		parts[0] = fmt.Sprintf("The history goes back to revision %d; earlier changes are not kept", h.From)
+	case h.migrated:
+		parts[0] = "The history goes back to the last change of the keyspace's groups or mode; earlier changes are not kept"
 	case h.volatile || h.Unconfirmed:
 		parts[0] = "The history may be incomplete"
 	}
@@ -98,10 +101,18 @@ func HistoryOf(ctx context.Context, c *client.Client, keyspace, key string, limi
 	if r.end, err = k.Read(ctx, store.Query{Key: key}, opts...); err != nil {
 		return History{}, err
 	}
+	t, err := c.Topology(ctx)
+	if err != nil {
+		return History{}, err
+	}
+	settings, known := t.KeyspaceByID(r.end.Proof.Group.Keyspace)
+	if !known {
+		return History{}, &store.Error{Code: store.Unavailable, Keyspace: keyspace, Msg: "the keyspace has just been created, replaced or deleted", Try: "again"}
+	}
+	r.migrated = settings.OriginID != 0
 	if mode == store.AP {
-		if err := r.confirm(ctx, c); err != nil {
-			return History{}, err
-		}
+		r.volatile = settings.Durability != store.Fsync
+		r.confirm(ctx)
 	}
 	for after := new(token.Gap); ; {
 		err := r.watch(ctx, after)
@@ -128,21 +139,14 @@ type replay struct {
 	end   store.Page // of the read that the history must include
 }
 
-// confirm finds out whether an ap group may have acknowledged writes that are not in the log of one replica. If all
-// replicas respond, it moves the end past their writes.
-func (r *replay) confirm(ctx context.Context, c *client.Client) error {
-	all, err := c.Keyspaces(ctx)
-	if err != nil {
-		return err
-	}
-	r.volatile = !slices.ContainsFunc(all, func(k client.KeyspaceConfig) bool { return k.Name == r.k.Name() && k.Durability == store.Fsync })
+// confirm moves the end past the writes of all replicas of an ap group, or else sets Unconfirmed.
+func (r *replay) confirm(ctx context.Context) {
 	opts := append(slices.Clip(r.opts), client.Bounded(time.Nanosecond), client.WithTimeout(confirmTimeout))
 	if page, err := r.k.Read(ctx, store.Query{Key: r.key}, opts...); err == nil {
 		r.end = page
 	} else {
 		r.Unconfirmed = true
 	}
-	return nil
 }
 
 // watch collects the changes after a gap, up to the end.
