@@ -22,15 +22,16 @@ type row struct {
 	ratios
 	// Failures are attempts that failed and were repeated, such as those that an overloaded
 	// server refused. A request's time includes them.
-	Failures        int           `json:"dialkv_failures"`
-	PeerFailures    int           `json:"peer_failures"`
-	Crash           *crash        `json:"crash,omitempty"`
-	Memory          *importMemory `json:"import_memory,omitempty"`
-	WatchErrors     watchErrors   `json:"dialkv_watch_errors,omitzero"`
-	PeerWatchErrors watchErrors   `json:"peer_watch_errors,omitzero"`
-	Idle            *idleCost     `json:"idle,omitempty"`
-	Counts          *counts       `json:"dialkv_counts,omitempty"` // for each request of all rounds
-	PeerCounts      *counts       `json:"peer_counts,omitempty"`
+	Failures        int            `json:"dialkv_failures"`
+	PeerFailures    int            `json:"peer_failures"`
+	Crash           *crash         `json:"crash,omitempty"`
+	Memory          *importMemory  `json:"import_memory,omitempty"`
+	Migration       *migrationCost `json:"migration,omitempty"`
+	WatchErrors     watchErrors    `json:"dialkv_watch_errors,omitzero"`
+	PeerWatchErrors watchErrors    `json:"peer_watch_errors,omitzero"`
+	Idle            *idleCost      `json:"idle,omitempty"`
+	Counts          *counts        `json:"dialkv_counts,omitempty"` // for each request of all rounds
+	PeerCounts      *counts        `json:"peer_counts,omitempty"`
 }
 
 // figures are the results of one run. A request's CPU time is that of all server

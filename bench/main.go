@@ -12,6 +12,7 @@
 //	go run . -growth -markdown    # new nodes, backups and imports
 //	go run . -calls -markdown     # watches, locks, scans and other calls, about 8 minutes
 //	go run . -calls -ops scan     # one of these rows
+//	go run . -ops reshard         # puts while a million keys move from 1 group to 8
 //	go run . -ops large           # 10 million keys: puts, memory, and a restart
 //	go run . -ops tls-put,tls-strong,tls-stale  # the cost of TLS and of users
 //	go run . -ops groups-put,groups-ap-put,groups-strong  # the cost of many groups
@@ -135,6 +136,8 @@ func runRow(ctx context.Context, o options, p programs, dir string, r row, versi
 		return addNodes(ctx, o, r, ours.(*dialkv))
 	case saving:
 		return saveBackups(ctx, o, r, ours.(*dialkv))
+	case resharding:
+		return reshard(ctx, r, ours.(*dialkv))
 	case importing:
 		return importRows(ctx, o, r, ours.(*dialkv))
 	}

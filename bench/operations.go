@@ -45,6 +45,9 @@ var operations = withRelease(map[string]operation{
 	"import":    {"kvctl import", "kvctl bench --op put", cp, itself, put, importing},
 	"ap-import": {"kvctl import into ap", "kvctl bench --op put", ap, itself, put, importing},
 
+	"reshard":    {"put while 1 group becomes 8", "", cp, product{}, put, resharding},
+	"ap-reshard": {"ap put while 1 group becomes 8", "", ap, product{}, put, resharding},
+
 	"locks": {"lock and unlock with redsync", "put", product{"dialkv", startLockService}, cp, put, timed},
 
 	"watch":         {"events for 1 000 watches of a prefix", "watch", cp, etcdCluster, put, watchingAll},
@@ -133,6 +136,7 @@ const (
 	growing                  // a steady rate while three nodes become six, and afterwards: two rows
 	saving                   // a steady rate during backups
 	importing                // one import of a file with a row for each key
+	resharding               // a steady rate during one migration; a second row has a hundredth of the keys
 	ranging                  // as timed, but each request reads all keys
 	watchingAll              // as timed, with watches that each follow all keys; their events are measured
 	watchingEach             // as watchingAll, with one watch for each key
@@ -168,7 +172,7 @@ func (k kind) defaultKeys(value int) int {
 		return min(200_000, 1<<30/value)
 	case queued:
 		return 20_000
-	case importing, sustained, scaled, warmed:
+	case importing, resharding, sustained, scaled, warmed:
 		return min(1_000_000, 1<<30/value)
 	}
 	return min(usualKeys, 250<<20/value) // more data would take long to write

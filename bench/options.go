@@ -115,7 +115,7 @@ func parse(args []string) (o options, err error) {
 	ops := f.String("ops", "put,strong,stale,local-put,eventual", "`operations`, a row for each:\n"+explain())
 	clients := f.String("clients", "64", "`numbers` of clients, a row for each; a client sends one request at a time")
 	values := f.String("value", "", "`sizes` of the values, a row for each, for example 256,16KiB (default: 256; 4KiB for space and ap-space)")
-	keys := f.Int("keys", 0, "how many keys the load uses (default: 10000, or as many as make 250 MiB; 125000 for space and ap-space; 10000000 for large; 200000 for backup; 1000000 for import, many-put, long-put and warm-stale; 20000 for queue; 100000 for scan-all and count; 5000 for watch-each)")
+	keys := f.Int("keys", 0, "how many keys the load uses (default: 10000, or as many as make 250 MiB; 125000 for space and ap-space; 10000000 for large; 200000 for backup; 1000000 for import, reshard, many-put, long-put and warm-stale; 20000 for queue; 100000 for scan-all and count; 5000 for watch-each)")
 	fullTable := f.Bool("full", false, "run the first table of docs/speed.md, in place of -ops, -clients, -value and -keys")
 	storageTable := f.Bool("storage", false, "run the rows about storage, about 15 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s")
 	growthTable := f.Bool("growth", false, "run the rows about new nodes, backups and imports, about 12 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s -wait 20s")
@@ -232,7 +232,7 @@ func rows(ops, values, clients string, keys int) ([]row, error) {
 				if err != nil || n < 1 || n > 4096 {
 					return nil, fmt.Errorf("-clients %s: a number between 1 and 4096", number)
 				}
-				all = append(all, row{Op: name, Clients: n, Value: int(size), Keys: cmp.Or(keys, op.kind.defaultKeys(int(size)))})
+				all = append(all, row{Op: name, Clients: n, Value: int(size), Keys: cmp.Or(keys, op.kind.defaultKeys(int(size)))}.withSmaller()...)
 			}
 		}
 	}

@@ -86,6 +86,10 @@ func notes(rows []row) string {
 		if r.Memory != nil {
 			fmt.Fprintf(&b, "%s: kvctl had at most %d MiB resident, and %d MiB for a tenth of the rows.\n", r.title(), r.Memory.All>>20, r.Memory.Tenth>>20)
 		}
+		if m := r.Migration; m != nil {
+			fmt.Fprintf(&b, "%s: one migration took %.1f s, with a pause of %.0f ms; the longest call took %.0f ms, and %d of %s failed; kvctl had at most %d MiB resident.\n",
+				r.title(), m.Duration/1000, m.Paused, m.Longest, m.Failed, count(int64(m.Calls)), m.Memory>>20)
+		}
 		if len(watchedPrefixes(r)) > 0 {
 			fmt.Fprintf(&b, "%s: watches reported Unavailable %s times, and %s other errors; the peer's reported %s errors.\n",
 				r.title(), count(r.WatchErrors.Unavailable), count(r.WatchErrors.Other), count(r.PeerWatchErrors.Other))
@@ -157,6 +161,9 @@ func (o options) machine(versions []string) string {
 	}
 	if slices.ContainsFunc(o.rows, func(r row) bool { k := operations[r.Op].kind; return k == sustained || k == scaled }) {
 		runs += "; many-put and long-put run once, with half as many puts as keys"
+	}
+	if slices.ContainsFunc(o.rows, func(r row) bool { return operations[r.Op].kind == resharding }) {
+		runs += "; a resharding runs once"
 	}
 	if slices.ContainsFunc(o.rows, func(r row) bool { return operations[r.Op].kind == growing }) {
 		runs += fmt.Sprintf("; a cluster grows once, its server CPU is that of the busiest node, and its 6 nodes are measured %v later", o.wait)
