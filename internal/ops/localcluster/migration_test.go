@@ -203,34 +203,38 @@ func (s *site) isolate(node string) {
 	s.must(nil, s.SetFaults(s.ctx(), link.Isolate(node, s.Nodes())))
 }
 
+// migrationFault kills nodes or isolates one. The zero value cancels the call.
+type migrationFault struct {
+	kill    []string
+	isolate string
+}
+
+func (s *site) injectAndHeal(f migrationFault, cancel func()) {
+	for _, node := range f.kill {
+		s.must(nil, s.Kill(s.ctx(), node))
+	}
+	switch {
+	case len(f.kill) == 1:
+		time.Sleep(time.Second)
+		s.must(nil, s.Restart(s.ctx(), f.kill[0]))
+	case len(f.kill) > 1:
+		s.must(nil, s.RestartAll(s.ctx()))
+	case f.isolate != "":
+		s.isolate(f.isolate)
+		time.Sleep(5 * time.Second)
+		s.must(nil, s.SetFaults(s.ctx(), nil))
+	default:
+		cancel()
+	}
+}
+
 // Each fault strikes at the start of the copy, and then ever later in the pause, until it misses the switch.
 func TestMigrationSurvivesAFaultAtAnyStep(t *testing.T) {
 	linktest.Large(t)
 	const latency = 5 * time.Millisecond
-	kill := func(nodes ...string) func(*site, func()) {
-		return func(s *site, _ func()) {
-			for _, node := range nodes {
-				s.must(nil, s.Kill(s.ctx(), node))
-			}
-			time.Sleep(time.Second)
-			if len(nodes) == 1 {
-				s.must(nil, s.Restart(s.ctx(), nodes[0]))
-			} else {
-				s.must(nil, s.RestartAll(s.ctx()))
-			}
-		}
-	}
-	isolate := func(node string) func(*site, func()) {
-		return func(s *site, _ func()) {
-			s.isolate(node)
-			time.Sleep(5 * time.Second)
-			s.must(nil, s.SetFaults(s.ctx(), nil))
-		}
-	}
-	for name, fault := range map[string]func(s *site, cancel func()){
-		"caller leaves":    func(_ *site, cancel func()) { cancel() },
-		"coordinator dies": kill("n2"), "member dies": kill("n1"), "all die": kill("n1", "n2", "n3"),
-		"coordinator is isolated": isolate("n2"), "member is isolated": isolate("n1"),
+	for name, fault := range map[string]migrationFault{
+		"caller leaves": {}, "coordinator dies": {kill: []string{"n2"}}, "member dies": {kill: []string{"n1"}},
+		"all die": {kill: []string{"n1", "n2", "n3"}}, "coordinator is isolated": {isolate: "n2"}, "member is isolated": {isolate: "n1"},
 	} {
 		for _, cfg := range []client.KeyspaceConfig{{Mode: store.CP}, {Mode: store.AP, Policy: store.Counter}} {
 			t.Run(name+"/"+cfg.Mode.String(), func(t *testing.T) {
@@ -246,7 +250,7 @@ func TestMigrationSurvivesAFaultAtAnyStep(t *testing.T) {
 }
 
 // migrateWithFault checks one step of TestMigrationSurvivesAFaultAtAnyStep, and reports whether the fault came too late.
-func (s *site) migrateWithFault(k *client.Keyspace, step int, stepTime time.Duration, fault func(*site, func())) (missed bool) {
+func (s *site) migrateWithFault(k *client.Keyspace, step int, stepTime time.Duration, fault migrationFault) (missed bool) {
 	groups := func() uint32 {
 		list, err := s.client().Keyspaces(s.ctx())
 		if err != nil || len(list) != 1 {
@@ -274,7 +278,7 @@ func (s *site) migrateWithFault(k *client.Keyspace, step int, stepTime time.Dura
 	<-due
 	time.Sleep(time.Duration(step) * stepTime)
 	missed = len(ended) > 0
-	fault(s, cancel)
+	s.injectAndHeal(fault, cancel)
 	err := <-ended
 	outcomes := map[store.Outcome]int{}
 	for _, err := range stop() {
@@ -313,7 +317,6 @@ func TestMigrationIsRejected(t *testing.T) {
 				s.must(k.Put(s.ctx(), strconv.Itoa(i), make([]byte, store.MaxValue)))
 			}
 			s.SetDiskSize("n3", 32<<20)
-			time.Sleep(2 * time.Second)
 		}, store.QuotaExceeded},
 	} {
 		t.Run(want, func(t *testing.T) {
@@ -321,6 +324,7 @@ func TestMigrationIsRejected(t *testing.T) {
 				s, k := migrationSite(t, 0, tc.cfg)
 				if tc.prepare != nil {
 					tc.prepare(s, k)
+					time.Sleep(2 * time.Second)
 				}
 				if _, err := s.migrateAt(s.ctx(), "n2", tc.request, nil); !errors.Is(err, tc.code) || !strings.Contains(err.Error(), want) {
 					t.Errorf("got %v, want %v", err, tc.code)

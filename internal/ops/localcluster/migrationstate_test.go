@@ -7,7 +7,10 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -119,4 +122,33 @@ func TestReplicaThatMissesTheSwitchWaitsEvenAfterARestart(t *testing.T) {
 			})
 		})
 	}
+}
+
+// While the later groups open, the test takes the number of the import that would bring the right value.
+func TestMigrationDoesNotSwitchToAWrongCopy(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s := &site{Memory: memory(t, 1), t: t}
+		k, err := s.client().CreateKeyspace(s.ctx(), client.KeyspaceConfig{Name: "jobs", Mode: store.CP})
+		s.must(nil, err)
+		key, to := "k", shard.Keyspace{Groups: 32}
+		for to.Shard(key) != 0 {
+			key += "k"
+		}
+		put, err := k.Put(s.ctx(), key, []byte("right"))
+		s.must(nil, err)
+		wrong := &kvpb.ImportKeysRequest{KeyspaceId: put.Proof.Group.Keyspace + 1, Import: &logpb.Import{
+			Number: 2, Keys: []*logpb.KeyCopy{{Key: key, Values: []*logpb.Sibling{{Value: []byte("wrong")}}}},
+		}}
+		conn, err := protocol.Dial("n1", s.Knock)
+		s.must(nil, err)
+		defer conn.Close()
+		node := kvpb.NewMigrationClient(conn)
+		defer keepWriting(10*time.Millisecond, func(int) error { _, err := node.ImportKeys(s.ctx(), wrong); return err })()
+		if _, err := s.migrateAt(s.ctx(), "n1", &kvpb.MigrateRequest{Mode: "ap", Groups: to.Groups}, nil); !errors.Is(err, store.Corrupt) {
+			t.Errorf("the migration: %v", err)
+		}
+		if item, err := k.Get(s.ctx(), key); string(item.Value) != "right" {
+			t.Errorf("the key has %q: %v", item.Value, err)
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/storeerr"
@@ -21,9 +22,8 @@ func (s *kv) writeThroughGate(ctx context.Context, at *place, c store.Command, d
 		result, err := s.writeWithDeps(ctx, at, c, deps)
 		switch {
 		case errors.Is(err, store.ReadOnly):
-			e := storeerr.Copy(err)
-			e.Try = "kvctl keyspace alter " + at.keyspace.Name + " --read-only=false"
-			return store.Result{}, e
+			lift := advice.Kvctl("keyspace", "alter", at.keyspace.Name, "--read-only=false")
+			return store.Result{}, advice.Format("%v", lift).On(storeerr.Copy(err))
 		case !errors.Is(err, keycopy.Paused):
 			return result, err
 		case sleep.For(ctx, pause) != nil:
