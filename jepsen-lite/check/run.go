@@ -29,7 +29,7 @@ type checker struct {
 }
 
 var checkers = []checker{
-	{"outcomes", "no operation saw a value that was never written, or whose write failed", floor{}, always, onRecord(audit.Outcomes)},
+	{"outcomes", "no operation saw a value that was never written, or whose write failed", floor{}, always, (*suite).outcomes},
 	{"versions", "a revision or dot identifies one write, and revisions are the order of a key", floor{}, always, (*suite).versions},
 	{"linearizable", "on cp, every operation takes effect at one instant between call and answer", floorRegister, (*suite).promisesStrong, byLinear((*linear.Checker).Linearizable)},
 	{"sequential", "on a cp keyspace of one group, one order of all operations explains what every session saw", floorSessions, (*suite).hasSequential, byLinear((*linear.Checker).Sequential)},

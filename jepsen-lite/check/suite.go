@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/audit"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/causal"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/epoch"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/ledger"
@@ -101,6 +102,13 @@ func byCausal(f func(*causal.Checker) verdict.Result) judge {
 
 func onDumps(f func(*replicas.Checker) verdict.Result) judge {
 	return func(s *suite) verdict.Result { return f(s.replicas()) }
+}
+
+func (s *suite) outcomes() verdict.Result {
+	if v := audit.CheckReadOnly(s.whole); v != nil {
+		return v.Result("outcome audit")
+	}
+	return audit.Outcomes(s.r)
 }
 
 func (s *suite) liveness() verdict.Result { return liveness.Check(s.recorded) }

@@ -329,3 +329,6 @@ type Replica struct {
 	ServedOnly            bool  // see Dump
 	Backup                bool  // it is a backup, which may be saved during a fault
 }
+
+// ReadOnly is the name of the Fault during which the keyspace in its Detail must reject writes.
+const ReadOnly = "read-only"

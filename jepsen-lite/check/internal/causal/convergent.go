@@ -190,6 +190,9 @@ func (ck *Checker) CheckStamps() *verdict.Violation {
 				if err != nil || !ok || ck.r.Typed[at] != nil || o.column(w) < 0 || record.Restored(o.nodes[w].op) {
 					continue
 				}
+				if record.Generation(o.nodes[w].op.Group) < ck.r.Migrated[d.Keyspace] {
+					continue // a migration may have copied it, with the stamp of another group's clock
+				}
 				group := rep.Keyspace + "\x00" + rep.Group
 				if groups[group] == nil {
 					groups[group] = map[int]uint64{}

@@ -24,7 +24,7 @@ func (l *Ledger) checkCAS(op *history.Op) *verdict.Violation {
 	if seen, refused := op.Seen(); refused && len(seen) > 0 && seen[0] == op.Expect {
 		return verdict.Violationf([]*history.Op{op}, "the cas at %s of %s from %s was refused, although the key had that value", show.Time(op.Start), record.KeyOf(op), show.Text(op.Expect))
 	}
-	if !op.OK() || l.writers[record.Revision(op)] != op {
+	if !op.OK() || l.writerAt(op, record.Revision(op)) != op {
 		return nil
 	}
 	return l.checkConditions(op, record.Revision(op)-1)
@@ -37,7 +37,7 @@ func (l *Ledger) checkTxn(op *history.Op) *verdict.Violation {
 		return nil
 	}
 	rev := record.Revision(op)
-	if l.writers[rev] == op {
+	if l.writerAt(op, rev) == op {
 		rev--
 	}
 	if *op.Held {

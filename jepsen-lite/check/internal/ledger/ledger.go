@@ -24,14 +24,14 @@ type Index struct {
 func NewIndex(r *record.Record) *Index { return &Index{r: r, ledgers: map[string][]*Ledger{}} }
 
 // Of returns the ledgers of a keyspace, one for each group named in answers, because
-// revisions of different groups are not comparable. If no answer names a group, there is one
-// ledger.
+// revisions of different groups are not comparable. If no answer names a group, or if the keyspace was
+// migrated, there is one ledger.
 func (x *Index) Of(keyspace string) []*Ledger {
 	if ls, known := x.ledgers[keyspace]; known {
 		return ls
 	}
 	groups := x.r.GroupsOf(keyspace)
-	if len(groups) == 0 {
+	if len(groups) == 0 || x.r.Migrated[keyspace] > 0 {
 		groups = []string{""}
 	}
 	var ls []*Ledger
@@ -83,14 +83,15 @@ type Ledger struct {
 	r        *record.Record
 	keyspace string
 	group    string
-	only     bool                     // the keyspace has no other group
-	keys     map[string][]version     // versions, sorted by revision
-	order    []string                 // the keys, sorted
-	open     map[string][]*history.Op // writes without outcome that may have changed the key
-	leased   map[string]bool          // keys that a lease may have deleted
-	writers  map[uint64]*history.Op   // the acknowledged write with a revision
-	conflict *verdict.Violation       // a revision with two different states or writes
-	sources  map[*history.Op]bool     // writes without outcome that must have happened
+	only     bool                          // the keyspace has no other group
+	migrated bool                          // the ledger has all groups: see migration.go
+	keys     map[string][]version          // versions, sorted by revision
+	order    []string                      // the keys, sorted
+	open     map[string][]*history.Op      // writes without outcome that may have changed the key
+	leased   map[string]bool               // keys that a lease may have deleted
+	writers  map[groupRevision]*history.Op // the acknowledged write with a revision
+	conflict *verdict.Violation            // a revision with two different states or writes
+	sources  map[*history.Op]bool          // writes without outcome that must have happened
 }
 
 // version is the state of a key after one revision.
@@ -140,7 +141,8 @@ func (v *version) describe() string {
 func newLedger(r *record.Record, keyspace, group string, only bool) *Ledger {
 	l := &Ledger{
 		r: r, keyspace: keyspace, group: group, only: only, keys: map[string][]version{}, open: map[string][]*history.Op{},
-		leased: map[string]bool{}, writers: map[uint64]*history.Op{}, sources: map[*history.Op]bool{},
+		leased: map[string]bool{}, writers: map[groupRevision]*history.Op{}, sources: map[*history.Op]bool{},
+		migrated: r.Migrated[keyspace] > 0,
 	}
 	facts := map[string]map[uint64]version{}
 	for _, op := range r.Ops {
@@ -162,6 +164,9 @@ func newLedger(r *record.Record, keyspace, group string, only bool) *Ledger {
 
 // belongs reports whether the operation belongs to this group.
 func (l *Ledger) belongs(op *history.Op) bool {
+	if l.migrated {
+		return op.Keyspace == l.keyspace && op.Group != ""
+	}
 	return op.Keyspace == l.keyspace && (op.Group == l.group || op.Group == "" && l.only)
 }
 
@@ -276,10 +281,10 @@ func (l *Ledger) addVersion(facts map[string]map[uint64]version, key string, v v
 		v.value = "" // a delete's names the delete
 	}
 	if v.by != nil {
-		if first := l.writers[v.rev]; first != nil && first != v.by && l.conflict == nil {
+		if first := l.writerAt(v.by, v.rev); first != nil && first != v.by && l.conflict == nil {
 			l.conflict = verdict.Violationf([]*history.Op{first, v.by}, "revision %d of %s was given to two writes", v.rev, show.Text(l.keyspace))
 		}
-		l.writers[v.rev] = v.by
+		l.writers[groupRevision{l.groupOf(v.by), v.rev}] = v.by
 	}
 	if facts[key] == nil {
 		facts[key] = map[uint64]version{}

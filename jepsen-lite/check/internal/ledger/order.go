@@ -23,11 +23,10 @@ func (l *Ledger) proveOrder() verdict.Proof {
 		return verdict.Proof{Wrong: v}
 	}
 	places, enough := l.placements(record.Strong)
-	if v := cmp.Or(l.checkReads(places), l.checkOpenWrites()); v != nil {
+	if v := cmp.Or(l.checkReads(places), l.checkOpenWrites(), l.checkGenerations(places)); v != nil {
 		return verdict.Proof{Wrong: v}
 	}
-	everybody := func(*history.Op) any { return nil }
-	if over, late := firstLate(places, everybody); late != nil {
+	if over, late := firstLate(places, func(p *placement) any { return p.group }); late != nil {
 		return verdict.Proof{Wrong: verdict.Violationf([]*history.Op{over.op, late.op}, "%s at %s is at revision %d, but %s at %s, which had ended before, is at revision %d",
 			late.op.Kind, atKey(late.op), late.lo, over.op.Kind, atKey(over.op), over.at)}
 	}
@@ -47,6 +46,7 @@ func (l *Ledger) checkReads(places []placement) *verdict.Violation {
 // placement is an operation with the range of revisions at which it can be placed.
 type placement struct {
 	op     *history.Op
+	group  string // see Ledger.groupOf
 	lo, hi uint64 // from lo up to, but not including, hi; for a write, hi is 0
 	at     uint64 // the chosen revision
 	end    int64
@@ -76,7 +76,7 @@ func (l *Ledger) placements(judged func(*history.Op) bool) (places []placement, 
 // placementOf returns the range of an operation. ok is false if it has none, because it did not
 // happen or returned nothing.
 func (l *Ledger) placementOf(op *history.Op) (p placement, ok bool) {
-	p = placement{op: op, end: op.End, lo: record.Revision(op)}
+	p = placement{op: op, group: l.groupOf(op), end: op.End, lo: record.Revision(op)}
 	seen, answered := op.Seen()
 	exactly := func() (placement, bool) {
 		if op.Revision == nil {
@@ -99,11 +99,11 @@ func (l *Ledger) placementOf(op *history.Op) (p placement, ok bool) {
 	case record.ReadsRange(op) && op.OK():
 		return exactly()
 	case (op.Kind == history.Txn || op.Kind == history.DeletePrefix) && op.OK():
-		if l.writers[p.lo] != op {
+		if l.writerAt(op, p.lo) != op {
 			return exactly()
 		}
 		return p, true
-	case op.Write() && op.OK() && l.writers[p.lo] == op:
+	case op.Write() && op.OK() && l.writerAt(op, p.lo) == op:
 		return p, true
 	case op.Write() && op.OK() && (op.Kind == history.Put || op.Kind == history.Delete || op.Kind == history.CAS || op.Kind == history.Incr):
 		return placement{op: op}, true
@@ -116,24 +116,24 @@ func (l *Ledger) placementOf(op *history.Op) (p placement, ok bool) {
 // placeOpenWrite places a write without outcome at the revision at which its effect was seen. An
 // incr is not placed, because it may be the source of any of several versions.
 func (l *Ledger) placeOpenWrite(op *history.Op) (placement, bool) {
-	var at uint64
+	p := placement{op: op, end: history.Open}
 	for key, ops := range l.open {
 		if !slices.Contains(ops, op) {
 			continue
 		}
 		for _, v := range l.keys[key] {
-			if v.by == nil && !v.gone && op.Kind != history.Incr && explains(op, key, v) {
-				at = max(at, v.rev)
+			if v.by == nil && !v.gone && op.Kind != history.Incr && explains(op, key, v) && v.rev > p.lo {
+				p.lo, p.group = v.rev, l.groupOf(v.seen)
 			}
 		}
 	}
-	return placement{op: op, lo: at, end: history.Open}, at != 0
+	return p, p.lo != 0
 }
 
 // firstLate places each operation as early as possible after those that had ended before it began.
 // If that is too late for an operation, it returns this operation as late, and the earlier one that
 // causes it as over. Only operations of the same group are ordered in this way.
-func firstLate(places []placement, group func(*history.Op) any) (over, late *placement) {
+func firstLate(places []placement, group func(*placement) any) (over, late *placement) {
 	type edge struct {
 		seq int64
 		end bool
@@ -151,7 +151,7 @@ func firstLate(places []placement, group func(*history.Op) any) (over, late *pla
 	last := map[any]*placement{} // by group: of the operations that have ended, the one placed last
 	none := new(placement)
 	for _, e := range edges {
-		in := group(e.op)
+		in := group(e.placement)
 		over := cmp.Or(last[in], none)
 		if e.end {
 			if e.at >= over.at {
@@ -201,11 +201,11 @@ func (l *Ledger) checkRead(op *history.Op) *verdict.Violation {
 // writes of the sessions are not in the order of their revisions, it returns no result, because
 // then the revisions are not the order of the operations.
 func (l *Ledger) ProveSessionOrder() verdict.Proof {
-	session := func(op *history.Op) any {
-		if op.Session == "" {
-			return op
+	session := func(p *placement) any {
+		if p.op.Session == "" {
+			return p.op
 		}
-		return op.Session
+		return p.op.Session
 	}
 	if l.CheckVersions() != nil {
 		return verdict.Proof{}

@@ -182,7 +182,7 @@ func (l *Ledger) absences(seen []seenAbsent, op *history.Op) []seenAbsent {
 			continue
 		}
 		at := rev
-		if l.writers[rev] == op {
+		if l.writerAt(op, rev) == op {
 			at--
 		}
 		seen = append(seen, seenAbsent{s.Key, at, op})

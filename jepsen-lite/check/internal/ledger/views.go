@@ -25,7 +25,7 @@ func (x *Index) Scans() verdict.Result {
 		c.Ops++
 		x.r.CountInFault(&c, op.Begin)
 		for _, item := range op.Items {
-			if w := l.writers[item.Revision]; w != nil && w.Session != op.Session {
+			if w := l.writerAt(op, item.Revision); w != nil && w.Session != op.Session {
 				c.ReadsOfOthers++
 			}
 		}

@@ -41,6 +41,12 @@ func InShard(group string, shard uint32) bool {
 	return cmp.Or(group[strings.LastIndexByte(group, '/')+1:], "0") == strconv.FormatUint(uint64(shard), 10)
 }
 
+// Generation returns the ID of the keyspace in the name of a group, such as 7 for 7/0, or 0. A migration raises it.
+func Generation(group string) uint64 {
+	id, _ := strconv.ParseUint(group[:max(0, strings.IndexByte(group, '/'))], 10, 64)
+	return id
+}
+
 // Never is a time that is later than any in a history.
 const Never = time.Duration(math.MaxInt64)
 
@@ -185,7 +191,7 @@ func Served(op *history.Op) bool {
 var losslessFaults = []string{
 	"partition", "isolate-leader", "ring", "oneway", "away", "bridge", "reset", "matrix", "client-cut",
 	"delay", "jitter", "loss", "duplicate", "reorder", "bandwidth", "late",
-	"pause", "cpu", "flood", "disk-slow", "stall", "skew", "skew-hours", "strobe", "transfer", "snapshot-restore",
+	"pause", "cpu", "flood", "disk-slow", "stall", "skew", "skew-hours", "strobe", "transfer", "snapshot-restore", history.ReadOnly,
 }
 
 // MayLoseWrites reports whether a fault may lose volatile ap writes. A fault with an unknown name may.

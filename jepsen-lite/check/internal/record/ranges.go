@@ -25,7 +25,7 @@ func (r *Record) InScan(op *history.Op, key string) bool {
 	if !strings.HasPrefix(key, op.Prefix) || key < op.Key {
 		return false
 	}
-	if group := r.groupOfKey[Ref{op.Keyspace, key}]; group != "" && op.Group != "" && group != op.Group {
+	if group := r.groupOfKey[generationKey{Generation(op.Group), Ref{op.Keyspace, key}}]; group != "" && op.Group != "" && group != op.Group {
 		return false
 	}
 	full := op.Limit > 0 && len(op.Items) >= op.Limit

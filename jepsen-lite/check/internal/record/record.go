@@ -34,7 +34,8 @@ type Record struct {
 	LWW         map[string]bool                // ap keyspaces of registers: true for lww, false for siblings
 	Lists       map[string]bool                // keyspaces that hold lists
 	Typed       map[Ref]*TypedOps              // keys of counters, sets and maps
-	groupOfKey  map[Ref]string                 // the group that an answer has named for a key; see InScan
+	Migrated    map[string]uint64              // keyspaces whose answers name several generations, with the last one
+	groupOfKey  map[generationKey]string       // the group that an answer has named for a key; see InScan
 	written     map[Ref]bool                   // keys to which some operation may have written a value; see Opaque
 
 	prefixDeletes map[Ref][]*history.Op // ap: the acknowledged ones of sessions that include the key
@@ -69,7 +70,7 @@ func New(h *history.History) *Record {
 	}
 	r.Groups, r.AtDumps = sync.OnceValues(r.sortDumps), sync.OnceValue(r.upToDumps)
 	r.Ops, r.writeIndex = r.calls(), sync.OnceValue(r.indexWrites)
-	r.groupOfKey = groupsOfKeys(r.Ops)
+	r.groupOfKey, r.Migrated = groupsOfKeys(r.Ops), migratedSpaces(r.Ops)
 	for _, op := range r.Ops {
 		switch op.Kind {
 		case history.Txn, history.Scan, history.Count, history.DeletePrefix:
@@ -255,16 +256,35 @@ func (r *Record) GroupsOf(keyspace string) []string {
 	return slices.Sorted(maps.Keys(groups))
 }
 
+// migratedSpaces returns the value of Record.Migrated.
+func migratedSpaces(ops []*history.Op) map[string]uint64 {
+	last, migrated := map[string]uint64{}, map[string]uint64{}
+	for _, op := range ops {
+		was, is := last[op.Keyspace], Generation(op.Group)
+		if last[op.Keyspace] = max(was, is); was > 0 && is > 0 && was != is {
+			migrated[op.Keyspace] = max(was, is)
+		}
+	}
+	return migrated
+}
+
+// generationKey is a key in one Generation of its keyspace.
+type generationKey struct {
+	generation uint64
+	Ref
+}
+
 // groupsOfKeys returns the group of each key for which an answer names one.
-func groupsOfKeys(ops []*history.Op) map[Ref]string {
-	groups := map[Ref]string{}
+func groupsOfKeys(ops []*history.Op) map[generationKey]string {
+	groups := map[generationKey]string{}
 	for _, op := range ops {
 		if op.Group == "" || ReadsRange(op) {
 			continue
 		}
-		groups[KeyOf(op)] = op.Group
+		generation := Generation(op.Group)
+		groups[generationKey{generation, KeyOf(op)}] = op.Group
 		for _, s := range slices.Concat(op.Then, op.Else) {
-			groups[Ref{op.Keyspace, s.Key}] = op.Group
+			groups[generationKey{generation, Ref{op.Keyspace, s.Key}}] = op.Group
 		}
 	}
 	return groups
