@@ -24,13 +24,17 @@ type Kvctl func(ctx context.Context, args ...string) ([]byte, error)
 // UpgradeEvent is the event that finishes an upgrade. It needs a cluster at an earlier version.
 const UpgradeEvent = operator.Upgrade
 
-// ParseEvents parses a list of events, such as "remove,crash", or "all". An empty list has no events.
+// EventMigrates reports whether an event changes the groups or the mode of a keyspace.
+func EventMigrates(event string) bool { return event == operator.Reshard || event == operator.Convert }
+
+// ParseEvents parses a list of events, such as "remove,crash", or "all". An empty list has no events. "all" leaves out
+// the migrations, which cannot run with events that lose writes.
 func ParseEvents(list string) ([]string, error) {
 	switch strings.TrimSpace(list) {
 	case "":
 		return nil, nil
 	case "all":
-		return slices.Clone(Events), nil
+		return slices.DeleteFunc(slices.Clone(Events), EventMigrates), nil
 	}
 	var events []string
 	for name := range strings.SplitSeq(list, ",") {
@@ -77,13 +81,16 @@ func (r *runner) startOperator(ctx context.Context) (stop func(), err error) {
 	}
 	r.operator, err = operator.New(ctx, r.view.cluster.(operator.Cluster), operator.Config{
 		Events: r.cfg.Events, Keyspaces: r.cfg.Keyspaces, Seed: r.cfg.Seed, Until: time.Now().Add(r.cfg.Duration),
-		Kvctl: r.cfg.Kvctl, Created: r.cfg.Created, Progress: r.progress,
+		Kvctl: r.cfg.Kvctl, Created: r.cfg.Created, Progress: r.progress, Reshardable: r.cfg.Reshardable, Convertible: r.cfg.Convertible,
 	}, r.rec)
 	if err != nil {
 		return func() {}, err
 	}
 	return func() {
-		r.result.Rounds = r.operator.Rounds()
+		r.result.Rounds, r.result.Migrations = r.operator.Rounds(), r.operator.Migrations()
+		if r.result.Migrations != "" {
+			r.progress("migrations that switched: %s", r.result.Migrations)
+		}
 		_ = r.operator.Close() // it would only leave temporary files
 	}, nil
 }
@@ -187,6 +194,7 @@ func (r *runner) overlap(ctx context.Context, s Step, roundFirst bool) (err erro
 	d.Held = time.Since(began)
 	r.progress("%s ended after %v: %s", s.Fault, d.Held.Round(time.Millisecond), d.Effect)
 	<-played
+	_ = r.view.cluster.SetFaults(context.WithoutCancel(ctx), nil) // an event may have raced with the heal
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s %s did not begin: %w", s.Fault, f.detail, err)

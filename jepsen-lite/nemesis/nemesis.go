@@ -43,6 +43,8 @@ type Result struct {
 	Wrong string
 
 	Rounds int // of the operator
+	// Migrations says how many of the operator's migrations have switched, or is empty.
+	Migrations string
 	// Violation is a fault of the cluster that the operator has found, such as advice that leads nowhere.
 	Violation string
 	// Stalled is set if the Violation is only that a repair did not finish within its limits.

@@ -59,6 +59,9 @@ type Config struct {
 	// Events are those of the operator, which then works among the faults. Its rounds and repairs prolong the schedule.
 	Events []string
 	Kvctl  Kvctl // for the operator
+	// Reshardable and Convertible name the keyspaces whose groups, and the one whose mode, the operator may change.
+	Reshardable []string
+	Convertible string
 	// Created is called after the operator has created one of the keyspaces again. It may be nil.
 	Created func(ctx context.Context, keyspace string) error
 }

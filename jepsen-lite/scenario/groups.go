@@ -30,6 +30,9 @@ func (o Options) keyspaces(suffix string) []shard.Keyspace {
 	for i := range keyspaces {
 		keyspaces[i].Groups = cmp.Or(o.Groups, keyspaces[i].Groups)
 	}
+	if o.migrates() {
+		keyspaces = append(keyspaces, workload.Keyspaces(workload.Journal, suffix+journalSuffix)...)
+	}
 	return keyspaces
 }
 

@@ -89,13 +89,13 @@ func (o Options) checkOptions(h *history.History) check.Options {
 func (o Options) claims() []string {
 	var claims []string
 	for _, load := range o.loads() {
-		own := o.Entry.Claims(load.Workload)
+		own := o.entryOf(load).Claims(load.Workload)
 		if load.Setting != nil {
 			own = checkersOf(*load.Setting)
 		}
 		claims = append(claims, without(own, claims)...)
 	}
-	if o.Groups > 1 {
+	if o.Groups > 1 || o.migrates() {
 		claims = without(claims, []string{"sequential"}) // it is promised only for one group
 	}
 	if o.Replicas == 1 {
@@ -153,6 +153,9 @@ func (r *Recording) ownResults() []check.Result {
 	}
 	if f := r.findings.faults; f.Rounds > 0 && (f.Wrong == "" || f.Violation != "") {
 		repaired := result("operator", "the advice of doctor and of errors leads to a healthy cluster", "it did after "+format.Count(f.Rounds, "round")+" of events", "")
+		if f.Migrations != "" {
+			repaired.Sentence += "; migrations that switched: " + f.Migrations
+		}
 		if f.Violation != "" {
 			repaired.Verdict, repaired.Sentence = check.Fail, f.Violation
 		}

@@ -18,14 +18,38 @@ const besideProcesses = 1000
 // besideSuffix ends the names of the keyspaces of a second workload.
 const besideSuffix = "-beside"
 
+// journalSuffix ends the name of the keyspace of workload.Journal.
+const journalSuffix = "-journal"
+
 // loads returns the configuration of each workload, without its keyspaces.
 func (o Options) loads() []workload.Config {
-	if o.Beside == "" {
-		return []workload.Config{o.Load}
+	loads := []workload.Config{o.Load}
+	add := func(name string) {
+		next := o.Load
+		next.Workload, next.Watches, next.ProcessOffset, next.Setting = name, 0, len(loads)*besideProcesses, nil
+		loads = append(loads, next)
 	}
-	second := o.Load
-	second.Workload, second.Watches, second.ProcessOffset, second.Setting = o.Beside, 0, besideProcesses, nil
-	return []workload.Config{o.Load, second}
+	if o.Beside != "" {
+		add(o.Beside)
+	}
+	if o.migrates() {
+		add(workload.Journal)
+		for i := range loads {
+			loads[i].Migrates = loads[i].AllowsResharding()
+		}
+	}
+	return loads
+}
+
+// migrates reports whether the operator changes the groups or the mode of keyspaces.
+func (o Options) migrates() bool { return slices.ContainsFunc(o.Events, nemesis.EventMigrates) }
+
+// entryOf returns the entry of a workload. The journal needs the sessions of a Go client.
+func (o Options) entryOf(load workload.Config) workload.Entry {
+	if load.Workload == workload.Journal {
+		return workload.Mixed
+	}
+	return o.Entry
 }
 
 // anyWorkload reports whether is returns true for the name of a workload of the run.
@@ -34,7 +58,10 @@ func (o Options) anyWorkload(is func(name string) bool) bool {
 }
 
 // loadOf returns the index of the workload that a keyspace belongs to.
-func loadOf(keyspace string) int {
+func (o Options) loadOf(keyspace string) int {
+	if strings.HasSuffix(keyspace, journalSuffix) {
+		return len(o.loads()) - 1
+	}
 	if strings.HasSuffix(keyspace, besideSuffix) {
 		return 1
 	}
@@ -42,14 +69,14 @@ func loadOf(keyspace string) int {
 }
 
 // keyspacesOf returns those of the keyspaces that belong to the workload with the index.
-func keyspacesOf(load int, keyspaces []shard.Keyspace) []shard.Keyspace {
-	return slices.DeleteFunc(slices.Clone(keyspaces), func(k shard.Keyspace) bool { return loadOf(k.Name) != load })
+func (o Options) keyspacesOf(load int, keyspaces []shard.Keyspace) []shard.Keyspace {
+	return slices.DeleteFunc(slices.Clone(keyspaces), func(k shard.Keyspace) bool { return o.loadOf(k.Name) != load })
 }
 
 // LogRoom is the sum of workload.Config.LogRoom for the workloads of the run.
 func (o Options) LogRoom() (bytes uint64) {
 	for i, load := range o.loads() {
-		load.Keyspaces = keyspacesOf(i, o.keyspaces(""))
+		load.Keyspaces = o.keyspacesOf(i, o.keyspaces(""))
 		bytes += load.LogRoom()
 	}
 	return bytes
@@ -57,8 +84,11 @@ func (o Options) LogRoom() (bytes uint64) {
 
 // ShortHistory is the least workload.Config.ShortHistory of the workloads of the run.
 func (o Options) ShortHistory() uint64 {
-	loads := o.loads()
-	return min(loads[0].ShortHistory(), loads[len(loads)-1].ShortHistory())
+	least := o.Load.ShortHistory()
+	for _, load := range o.loads() {
+		least = min(least, load.ShortHistory())
+	}
+	return least
 }
 
 // runLoads runs the workloads at the same time, until their duration has passed and until is closed.
@@ -66,11 +96,11 @@ func (r *run) runLoads(ctx context.Context, until <-chan struct{}) (total worklo
 	stats, errs := make([]workload.Stats, len(r.configs)), make([]error, len(r.configs))
 	var running sync.WaitGroup
 	for i, cfg := range r.configs {
-		cfg.Keyspaces, cfg.Until = keyspacesOf(i, r.keyspaces), until
+		cfg.Keyspaces, cfg.Until = r.keyspacesOf(i, r.keyspaces), until
 		cfg.Lossy = r.losesUnsynced() || r.wipes() || slices.Contains(r.Faults, nemesis.GroupLost)
 		cfg.Restores, cfg.Recovers, cfg.OldVersion = r.restores(), r.recovers(), r.StartsAtFirstVersion()
 		r.progress("%s for %v: %d clients, %v operations per second", cfg.Workload, cfg.Duration, cfg.Clients, cfg.Rate)
-		running.Go(func() { stats[i], errs[i] = workload.Run(ctx, workload.Through(r.cluster, r.Entry), cfg, r.rec) })
+		running.Go(func() { stats[i], errs[i] = workload.Run(ctx, workload.Through(r.cluster, r.entryOf(cfg)), cfg, r.rec) })
 	}
 	running.Wait()
 	for _, s := range stats {

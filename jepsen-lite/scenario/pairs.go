@@ -128,7 +128,20 @@ var exclusions = []Exclusion{
 			nemesis.DiskFull, nemesis.DiskError, nemesis.Unmounted, nemesis.Backup, nemesis.Clone, nemesis.Recover, nemesis.RecoverLossy),
 		"the first needs replicas on fewer than half of the nodes, and the others on three of five or on all",
 	},
+	{
+		featuresOf("event", filter(nemesis.Events, nemesis.EventMigrates)...),
+		slices.Concat(
+			featuresOf("durability", store.OS.String(), store.Memory.String()),
+			featuresOf("fault", filter(nemesis.Names, func(f string) bool { return nemesis.Restores(f) || nemesis.Wipes(f) })...),
+			featuresOf("event", filter(nemesis.Events, func(e string) bool { return nemesis.EventsRestore([]string{e}) })...),
+		),
+		"the history describes a loss of writes by its group, and a migration replaces the groups",
+	},
 	{[]string{"version=newest"}, featuresOf("event", nemesis.UpgradeEvent), "there is no upgrade to finish"},
+}
+
+func filter(names []string, keep func(string) bool) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !keep(name) })
 }
 
 // Exclusions returns the pairs that cannot run.

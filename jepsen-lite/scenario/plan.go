@@ -27,7 +27,16 @@ func (o Options) CheckPlan(nodes int) error {
 	if o.Backups && len(o.Events) > 0 {
 		return &store.Error{Code: store.Unsupported, Msg: "--backups does not fit --events: the operator saves and restores backups itself", Try: "--events backup,restore"}
 	}
-	for _, load := range o.loads() {
+	if o.migrates() && (o.restores() || o.wipes() || o.losesUnsynced()) {
+		return &store.Error{
+			Code: store.Unsupported, Try: "--nemesis partition,kill --events reshard,convert --durability fsync",
+			Msg: "the events reshard and convert cannot be checked in a run that may lose acknowledged writes",
+		}
+	}
+	for i, load := range o.loads() {
+		if o.migrates() && i == len(o.loads())-1 {
+			break // the journal fits every entry
+		}
 		if err := load.WithDefaults().Check(); err != nil {
 			return err
 		}

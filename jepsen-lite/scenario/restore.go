@@ -85,7 +85,7 @@ func (r *run) restoreKeyspace(ctx context.Context, name string) error {
 			return err
 		}
 		absent, err := k.Get(ctx, "absent")
-		r.configs[loadOf(name)].Unwatched = absent.Revision
+		r.configs[r.loadOf(name)].Unwatched = absent.Revision
 		return err
 	})
 }

@@ -228,7 +228,7 @@ func (r *run) dump(ctx context.Context, n *findings) error {
 }
 
 // updatePlacement updates the placement of the keyspaces, since their members may have changed. A keyspace
-// that was deleted and restored also has a new ID.
+// that was deleted and restored also has a new ID, and a migrated one has other groups or another mode.
 func (r *run) updatePlacement(ctx context.Context) error {
 	c, err := r.cluster.Client(ctx, "")
 	if err != nil {
@@ -243,7 +243,7 @@ func (r *run) updatePlacement(ctx context.Context) error {
 	}
 	for i := range r.keyspaces {
 		if k, ok := t.Keyspace(r.keyspaces[i].Name); ok {
-			r.keyspaces[i].ID, r.keyspaces[i].Placement = k.ID, k.Placement
+			r.keyspaces[i] = k
 		}
 	}
 	return nil
@@ -267,7 +267,7 @@ func (r *run) await(ctx context.Context, limit time.Duration, is func(*kvpb.Stat
 
 // firstProblem asks every node and returns the problem of the first one that has any, or "".
 func (r *run) firstProblem(ctx context.Context, is func(*kvpb.StatusResponse) string) string {
-	if r.Replicas > 0 { // serves needs the placement, which changes when nodes are replaced
+	if r.Replicas > 0 || r.migrates() { // serves needs the placement, which changes when nodes or groups are replaced
 		if err := r.updatePlacement(ctx); err != nil {
 			return err.Error()
 		}

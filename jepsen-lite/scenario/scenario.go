@@ -281,6 +281,12 @@ func (o Options) nemesis(keyspaces []shard.Keyspace) nemesis.Config {
 	c.Leaderless, c.FinishUpgrade, c.Events, c.Kvctl = true, o.FinishUpgrade, o.Events, o.Kvctl
 	for _, k := range keyspaces {
 		c.Keyspaces = append(c.Keyspaces, k.Name)
+		if o.loads()[o.loadOf(k.Name)].Migrates {
+			c.Reshardable = append(c.Reshardable, k.Name)
+		}
+		if strings.HasSuffix(k.Name, journalSuffix) {
+			c.Convertible = k.Name
+		}
 		c.Leaderless = c.Leaderless && k.Mode == store.AP
 	}
 	return c

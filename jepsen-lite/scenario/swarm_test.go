@@ -11,7 +11,8 @@ import (
 )
 
 func TestSwarmDrawsOnlyWhatCanRun(t *testing.T) {
-	for _, s := range []Swarm{{}, {World: "local"}, {World: "procs"}, {Restores: true}, {Operator: true}, {Events: nemesis.Events}} {
+	all, _ := nemesis.ParseEvents("all")
+	for _, s := range []Swarm{{}, {World: "local"}, {World: "procs"}, {Restores: true}, {Operator: true}, {Events: all}, {Events: []string{"reshard", "convert"}}} {
 		for seed := range int64(200) {
 			c := s.Draw(seed)
 			if again := s.Draw(seed); !reflect.DeepEqual(c, again) {

@@ -77,7 +77,7 @@ func (r *run) userName(load, team int) string {
 // prefixes returns the prefixes of the keys of each team of a workload.
 func (r *run) prefixes(load int) [][]string {
 	cfg := r.configs[load]
-	cfg.Keyspaces = keyspacesOf(load, r.keyspaces)
+	cfg.Keyspaces = r.keyspacesOf(load, r.keyspaces)
 	return cfg.Prefixes()
 }
 
@@ -92,10 +92,10 @@ func (r *run) grantRights(ctx context.Context, keyspace string) (err error) {
 }
 
 func (r *run) grantAt(ctx context.Context, node, keyspace string) error {
-	for team, prefixes := range r.prefixes(loadOf(keyspace)) {
+	for team, prefixes := range r.prefixes(r.loadOf(keyspace)) {
 		for _, prefix := range prefixes {
 			keys := &kvpb.KeyRange{Keyspace: keyspace, Prefix: prefix, Rights: []string{"read", "write"}}
-			request := &kvpb.GrantRequest{Role: r.userName(loadOf(keyspace), team), Range: keys}
+			request := &kvpb.GrantRequest{Role: r.userName(r.loadOf(keyspace), team), Range: keys}
 			if _, err := clusterstate.Call(ctx, r.cluster, node, grantTimeout, kvpb.AdminClient.Grant, request); err != nil {
 				return err
 			}

@@ -74,6 +74,8 @@ type Config struct {
 	// Restores means that the faults set cp keyspaces back. The workload lock then has one more client, which
 	// holds locks with a long TTL.
 	Restores bool
+	// Migrates means that the keyspaces get other groups during the load: see AllowsResharding.
+	Migrates bool
 	// OldVersion means that the cluster begins at the first cluster version. There, WATCH of the Redis protocol
 	// notices only on its own connection that an absent key was created and deleted again.
 	OldVersion bool
@@ -109,7 +111,7 @@ func (c Config) Check() error {
 		return &store.Error{Code: store.Invalid, Op: "workload", Msg: fmt.Sprintf(format, args...)}
 	}
 	switch {
-	case !slices.Contains(Names, c.Workload):
+	case !slices.Contains(Names, c.Workload) && c.Workload != Journal:
 		return &store.Error{
 			Code: store.Invalid, Op: "workload", Msg: fmt.Sprintf("unknown workload %q", c.Workload),
 			Try: "one of " + strings.Join(Names, ", "),
@@ -153,7 +155,7 @@ func (c Config) ShortHistory() uint64 {
 // are not those of the function Keyspaces, the config must have its keyspaces.
 func (c Config) LogRoom() uint64 {
 	size := uint64(c.ValueSize)
-	if c.Workload == "many-groups" || c.Workload == namedSessions || slices.ContainsFunc(c.Keyspaces, func(k shard.Keyspace) bool { return k.Groups > 4 }) {
+	if c.Migrates || c.Workload == "many-groups" || c.Workload == namedSessions || slices.ContainsFunc(c.Keyspaces, func(k shard.Keyspace) bool { return k.Groups > 4 }) {
 		size += token.MaxBytes / 2 // what a group may note
 	}
 	return size * uint64(c.WithDefaults().Clients)
@@ -188,7 +190,7 @@ func Keyspaces(workload, suffix string) []shard.Keyspace {
 		return []shard.Keyspace{lww, {Name: name("cp"), Mode: store.CP, Groups: 10}}
 	case "bounded", "delete", "ap-watch", "ap-scan", "ap-ttl":
 		return []shard.Keyspace{lww, siblings}
-	case "causal":
+	case "causal", Journal:
 		return []shard.Keyspace{lww}
 	case "across":
 		return []shard.Keyspace{lww, {Name: name("cp"), Mode: store.CP, Groups: 1}}
@@ -236,7 +238,7 @@ func Claims(workload string) []string {
 		sessions = append(sessions, "sequential", "staleness", "levels")
 	case "bounded":
 		sessions = append(sessions, "staleness", "levels")
-	case "causal":
+	case "causal", Journal:
 		sessions = append(sessions, "levels")
 	case "default-client", "many-groups":
 		sessions = append(sessions, "levels", "availability")

@@ -28,7 +28,7 @@ func teamPrefix(team int) string { return fmt.Sprintf("t%dk", team+1) }
 // one group that a transaction, a fence or a write session relates to each other.
 func (c Config) keyNames(team int) keyNames {
 	names := keyNames{prefix: teamPrefix(team)}
-	if c.Keyspaces[team%len(c.Keyspaces)].Groups > 1 {
+	if c.Keyspaces[team%len(c.Keyspaces)].Groups > 1 || c.Migrates {
 		switch c.Workload {
 		case "list-append", "lock", "exactly-once":
 			names.prefix = "{" + names.prefix + "}"

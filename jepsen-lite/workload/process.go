@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -26,6 +27,7 @@ type process struct {
 	timeout   time.Duration
 	lossy     bool          // see Config
 	recovers  bool          // see Config
+	migrates  bool          // see Config
 	shared    *sharedClient // if not nil, it makes the calls with a via, or else all calls, and these without a session
 
 	target    Target
@@ -37,7 +39,8 @@ type process struct {
 	restarts  int                       // sessions that were given up
 	gaveUp    bool                      // the last operation has given up writes
 	refusals  int                       // SessionUnreachable errors since the last success
-	newID     uint64                    // of the keyspace that direct calls or watches name, if it was deleted and restored
+	newID     uint64                    // of the keyspace that direct calls or watches name, if it was replaced
+	newGroups uint32                    // of that keyspace
 	userToken string                    // "" if the client is no user of its own
 	rec       *history.Recorder
 	count     Stats
@@ -100,7 +103,7 @@ func (p *process) operate(ctx context.Context) error {
 	}
 	s.timeout = p.timeout
 	if direct, ok := p.target.(Direct); ok && p.readsReplica(s, at) {
-		s.directCall = directCall{direct: direct, at: at, keyspace: cmp.Or(p.newID, s.space.ID), timeout: p.timeout}
+		s.directCall = directCall{direct: direct, at: at, group: p.groupOf(s.space, s.key), timeout: p.timeout}
 	}
 	id := p.invokeAt(at, s.call())
 	a, saw := s.send(ctx, c, client.In(session), client.WithTimeout(p.timeout))
@@ -116,10 +119,15 @@ func (p *process) operate(ctx context.Context) error {
 	return nil
 }
 
-// followKeyspace looks up the ID of a keyspace after a direct call was not served. After an error the next
+// groupOf returns the group that a direct call names for a key.
+func (p *process) groupOf(space *shard.Keyspace, key string) store.GroupID {
+	return shard.Keyspace{ID: cmp.Or(p.newID, space.ID), Groups: cmp.Or(p.newGroups, space.Groups)}.Group(key)
+}
+
+// followKeyspace looks up the ID and the groups of a keyspace after a direct call was not served. After an error the next
 // such call leads here again.
 func (p *process) followKeyspace(ctx context.Context, name string, a history.Answer) {
-	if !p.recovers || a.Outcome == store.OK {
+	if !p.recovers && !p.migrates || a.Outcome == store.OK {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
@@ -133,7 +141,7 @@ func (p *process) followKeyspace(ctx context.Context, name string, a history.Ans
 		return
 	}
 	if k, ok := t.Keyspace(name); ok {
-		p.newID = k.ID
+		p.newID, p.newGroups = k.ID, k.Groups
 	}
 }
 

@@ -1,7 +1,6 @@
 package workload
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -25,7 +24,7 @@ type Direct interface {
 type repeater struct {
 	*process
 	direct Direct
-	shard  uint32 // of all its keys
+	prefix string // of all its keys, which are in one group
 	node   string // last known leader of the group; "" if unknown
 
 	session uint64
@@ -85,7 +84,7 @@ func (r *repeater) newRequest(bogus bool) pastRequest {
 // next tick tries again.
 func (r *repeater) openSession(ctx context.Context) {
 	space := r.script.next().space
-	result, err := r.call(ctx, space.ID, store.Command{Op: store.OpenSession})
+	result, err := r.call(ctx, r.groupOf(space, r.prefix), store.Command{Op: store.OpenSession})
 	if err == nil {
 		r.session = result.Revision
 	}
@@ -95,24 +94,24 @@ func (r *repeater) openSession(ctx context.Context) {
 func (r *repeater) send(ctx context.Context, s pastRequest) {
 	call := s.call()
 	call.Request = fmt.Sprintf("%d-%d", s.request.Session, s.request.Number)
-	if r.shard > 0 { // the sessions of different groups may have the same ID
-		call.Request += fmt.Sprintf("/%d", r.shard)
+	if s.space.Groups > 1 || r.migrates { // the sessions of different groups may have the same ID
+		call.Request += fmt.Sprintf("/%d", r.id)
 	}
 	id := r.invokeAt(r.node, call)
 	c := s.command()
 	c.Request = s.request
 	c.Request.Lowest = r.sent[0].request.Number
-	result, err := r.call(ctx, s.space.ID, c)
+	result, err := r.call(ctx, r.groupOf(s.space, r.prefix), c)
 	a, _ := s.wrote(result, err)
 	r.complete(id, a)
 	r.followKeyspace(ctx, s.space.Name, a)
-	if r.recovers && a.Code == store.SessionExpired && s.request.Session == r.session {
+	if (r.recovers || r.migrates) && a.Code == store.SessionExpired && s.request.Session == r.session {
 		r.session = 0 // its requests are still repeated
 	}
 }
 
 // call sends the command once, to the last known leader or to a random node.
-func (r *repeater) call(ctx context.Context, keyspace uint64, c store.Command) (store.Result, error) {
+func (r *repeater) call(ctx context.Context, group store.GroupID, c store.Command) (store.Result, error) {
 	if r.node == "" || r.rng.IntN(100) < chanceMove {
 		nodes := r.target.Nodes()
 		r.node = nodes[r.rng.IntN(len(nodes))]
@@ -125,7 +124,7 @@ func (r *repeater) call(ctx context.Context, keyspace uint64, c store.Command) (
 		return store.Result{}, &store.Error{Code: store.Unavailable, Cause: err}
 	}
 	request := protocol.ToCommand(c)
-	request.KeyspaceId, request.Shard = cmp.Or(r.newID, keyspace), r.shard
+	request.KeyspaceId, request.Shard = group.Keyspace, group.Shard
 	response, err := kv.Write(ctx, request)
 	if err != nil {
 		r.node = ""

@@ -141,7 +141,7 @@ func (s step) readAt(ctx context.Context) (store.Page, error) {
 		return store.Page{}, &store.Error{Code: store.Unavailable, Cause: err}
 	}
 	request := protocol.ToQuery(s.query())
-	request.KeyspaceId, request.Shard = s.keyspace, s.space.Group(s.key).Shard
+	request.KeyspaceId, request.Shard = s.group.Keyspace, s.group.Shard
 	response, err := kv.Read(ctx, request)
 	if err != nil {
 		return store.Page{}, protocol.FromStatus(err)

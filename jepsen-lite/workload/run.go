@@ -142,7 +142,7 @@ func (c Config) Prefixes() [][]string {
 // newProcess returns a process without a task. If the run has users, the process gets the token of the team.
 func (c Config) newProcess(id, team int, target Target, rec *history.Recorder) *process {
 	p := &process{
-		id: id + c.ProcessOffset, timeout: c.Timeout, lossy: c.Lossy, recovers: c.Recovers,
+		id: id + c.ProcessOffset, timeout: c.Timeout, lossy: c.Lossy, recovers: c.Recovers, migrates: c.Migrates,
 		target: target, clients: map[string]*client.Client{}, rec: rec,
 	}
 	if c.Tokens != nil {
@@ -167,7 +167,7 @@ func (c Config) newProcesses(target Target, rec *history.Recorder) []*process {
 		team, place := i%teams, i/teams
 		a := scriptBase{
 			process: i + 1, rng: c.random(fmt.Sprintf("script %d", i)),
-			space: &c.Keyspaces[team%len(c.Keyspaces)], keys: keys[team], valueSize: c.ValueSize,
+			space: &c.Keyspaces[team%len(c.Keyspaces)], keys: keys[team], valueSize: c.ValueSize, migrates: c.Migrates,
 		}
 		p := c.newProcess(i+1, team, target, rec)
 		p.rng, p.shared = c.random(fmt.Sprintf("places %d", i)), shared.clientFor(c, team, place)
@@ -203,7 +203,7 @@ func (c Config) assignTasks(processes []*process, over <-chan struct{}) {
 			p.endpoints = append(slices.Clone(p.target.Nodes()), "")
 			p.standalone = c.watchTask(p, &c.Keyspaces[i%len(c.Keyspaces)], c.keyNames(i).prefix, over)
 		case c.Workload == "exactly-once" && ok:
-			p.onTick = (&repeater{process: p, direct: direct, shard: c.Keyspaces[0].Shard(c.keyNames(i).prefix)}).operate
+			p.onTick = (&repeater{process: p, direct: direct, prefix: c.keyNames(i).prefix}).operate
 		}
 	}
 }
@@ -218,6 +218,8 @@ func (c Config) scriptFor(a scriptBase, team, place int, nodes []string) (script
 	switch c.Workload {
 	case "roaming":
 		return &roaming{a}, nodes
+	case Journal:
+		return &journal{scriptBase: a}, home
 	case "bounded":
 		return &bounds{a}, home
 	case "counter":

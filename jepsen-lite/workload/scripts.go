@@ -14,7 +14,8 @@ import (
 // scriptBase is the common part of all scripts: a random source, unique values, and what the client
 // last saw of the keys in use.
 type scriptBase struct {
-	valueSize int // least number of bytes of the value of a put
+	valueSize int  // least number of bytes of the value of a put
+	migrates  bool // see Config
 	process   int
 	rng       *rand.Rand
 	space     *shard.Keyspace

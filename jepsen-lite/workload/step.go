@@ -32,6 +32,8 @@ type step struct {
 	covers *observation  // ap: the read that this write covers
 	blind  bool          // siblings: write without covering any value
 
+	anyMode bool // the request must be valid on cp and on ap
+
 	delta    int64         // of an incr
 	txn      *store.Txn    // of a txn
 	lists    appending     // of a txn: what it does with lists; txn is then nil
@@ -59,10 +61,10 @@ type step struct {
 
 // directCall is a call to one node, without a client that would route it to the leader.
 type directCall struct {
-	direct   Direct
-	at       string
-	keyspace uint64 // its ID
-	timeout  time.Duration
+	direct  Direct
+	at      string
+	group   store.GroupID
+	timeout time.Duration
 }
 
 // guard is a lock and the fence that a write carries.
@@ -114,7 +116,7 @@ func (s step) call() history.Call {
 
 func (s step) query() store.Query {
 	// On lww the hidden siblings are requested too, because the context covers them.
-	return store.Query{Key: s.key, Level: s.level, Bound: s.bound, Siblings: s.space.Mode == store.AP}
+	return store.Query{Key: s.key, Level: s.level, Bound: s.bound, Siblings: s.space.Mode == store.AP && !s.anyMode}
 }
 
 func (s step) command() store.Command {

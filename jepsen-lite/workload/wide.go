@@ -24,9 +24,10 @@ func groupName(space *shard.Keyspace, n uint32) string {
 }
 
 // widenAtTimes extends some scans of a directory to all keys of the team. The more groups there are, the rarer
-// these scans are. It leaves out siblings keyspaces, because client.Scan does not return the dots of siblings.
+// these scans are. It leaves out siblings keyspaces, because client.Scan does not return the dots of siblings,
+// and keyspaces that migrate, because the history would not say which keys the recorded group has.
 func (a *scriptBase) widenAtTimes(scan step) step {
-	if a.space.Groups > 1 && a.space.Policy != store.Siblings && a.rng.Uint32N(a.space.Groups) == 0 {
+	if a.space.Groups > 1 && !a.migrates && a.space.Policy != store.Siblings && a.rng.Uint32N(a.space.Groups) == 0 {
 		scan.widePrefix = a.keys.prefix
 	}
 	return scan

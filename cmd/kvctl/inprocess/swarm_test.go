@@ -70,6 +70,7 @@ func TestOperatorWorksAmongFaults(t *testing.T) {
 	for _, tt := range []struct{ name, flags, wantProgress string }{
 		{"members", "-w causal --nemesis partition --events add,remove,alter,crash", "$ kvctl cluster remove"},
 		{"restores", "-w register --nemesis kill --events restore,delete", "$ kvctl keyspace delete"},
+		{"migrations", "-w register --nemesis none --events reshard,convert,read-only,w", "switched=true"},
 		{"losses", "-w register --nemesis none --replicas 1 --events backup,lose-majority", " is lost"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

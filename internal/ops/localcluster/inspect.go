@@ -7,6 +7,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -41,6 +42,15 @@ func (m *Memory) CatalogMembers(name string) []string {
 		return nil
 	}
 	return r.node.CatalogMembers()
+}
+
+// Topology returns the topology that a node knows. It is empty if the node does not run.
+func (m *Memory) Topology(name string) shard.Topology {
+	r, err := m.get(name)
+	if err != nil || r.ended() {
+		return shard.Topology{}
+	}
+	return r.node.Topology()
 }
 
 // Peek returns the item of a key in the replica of a node, as node.Node.Peek does.

@@ -116,10 +116,13 @@ func (r *repair) takeOneStep(ctx context.Context) (problem string, progressed bo
 	}
 	state := stateOf(ctx, r.cluster)
 	problem, r.moves = inProgress(state), state.Balancing.Running+state.Balancing.Planned
-	if change := r.layout.nextChange(state); change != "" && (problem == "" || state.Balancing.Paused) {
+	if change := r.layout.nextChange(state, r.catalog()); change != "" && (problem == "" || state.Balancing.Paused) {
 		return "kvctl " + change + " does not succeed", r.kvctl(ctx, "%s", change) == nil
 	}
-	if problem = cmp.Or(problem, unserved(state)); problem != "" {
+	if problem = cmp.Or(problem, unserved(state)); problem == "" {
+		problem = r.unfinishedMigration(ctx)
+	}
+	if problem != "" {
 		problem = "doctor finds no fault, but " + problem
 	}
 	return problem, false
@@ -200,6 +203,10 @@ func (r *repair) runAdvised(ctx context.Context, args []string) error {
 			return r.fatal
 		}
 		return r.recoverGroups(ctx, args)
+	case "keyspace delete":
+		if k, _ := r.catalog().Keyspace(args[2]); k.Migration != nil {
+			return errImpossible // the cluster must abort a migration without an operator
+		}
 	case "keyspace alter":
 		if r.isOfRun(args[2]) && len(r.cluster.Nodes()) >= r.layout.nodes {
 			return errImpossible // the layout decides

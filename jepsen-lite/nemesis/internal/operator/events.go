@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -44,6 +45,10 @@ var events = []event{
 	{"alter", Harmless, (*Operator).alter},
 	{"leader-zone", Harmless, (*Operator).setLeaderZone},
 	{"quota", Harmless, (*Operator).setQuota},
+	{"w", Harmless, (*Operator).setW},
+	{"read-only", Harmless, (*Operator).setReadOnly},
+	{Reshard, Crashes, (*Operator).reshard},
+	{Convert, Crashes, (*Operator).convert},
 	{"pause", Harmless, (*Operator).pause},
 	{Upgrade, Harmless, (*Operator).upgrade},
 	{"backup", Harmless, (*Operator).saveBackup},
@@ -175,6 +180,44 @@ func (o *Operator) setQuota(ctx context.Context, r *rand.Rand) {
 	if sleep.For(ctx, time.Second+Moment(r)) == nil {
 		_ = o.kvctl(ctx, alter, name, "1GiB", patience(r))
 	}
+}
+
+// alterOrInterrupt runs keyspace alter, and interrupts one command in four after a moment.
+func (o *Operator) alterOrInterrupt(ctx context.Context, r *rand.Rand, keyspace, flags string) error {
+	ctx, interrupt := context.WithCancel(ctx)
+	defer interrupt()
+	if r.IntN(4) == 0 {
+		defer time.AfterFunc(Moment(r), interrupt).Stop()
+	}
+	return o.kvctl(ctx, "keyspace alter %s %s --timeout 10s", keyspace, flags)
+}
+
+// setW gives each ap keyspace some default w.
+func (o *Operator) setW(ctx context.Context, r *rand.Rand) {
+	for _, k := range o.catalog().Keyspaces {
+		if k.Mode == store.AP && o.isOfRun(k.Name) {
+			_ = o.alterOrInterrupt(ctx, r, k.Name, "--w "+pick(r, []store.W{store.WLocal, store.WMajority, store.WAll}).String())
+		}
+	}
+}
+
+// setReadOnly makes a keyspace read-only for a moment, and records when that was certainly in effect. The keyspace is
+// not deleted in the same round, because a new one would accept writes.
+func (o *Operator) setReadOnly(ctx context.Context, r *rand.Rand) {
+	name := pick(r, o.cfg.Keyspaces)
+	if !o.setbacks.mayReplace(name) || o.readOnly.Swap(true) {
+		return
+	}
+	defer o.readOnly.Store(false)
+	o.rec.Fault(history.ReadOnly, history.Begin, name)
+	var since, until int64
+	if o.alterOrInterrupt(ctx, r, name, "--read-only") == nil {
+		since = o.rec.Seq()
+		_ = sleep.For(ctx, time.Second+Moment(r))
+		until = o.rec.Seq()
+	}
+	_ = o.alterOrInterrupt(ctx, r, name, "--read-only=false")
+	o.rec.Healed(history.ReadOnly, name, since, until)
 }
 
 func (o *Operator) pause(ctx context.Context, _ *rand.Rand) {

@@ -39,7 +39,7 @@ func readLayout(ctx context.Context, cluster Cluster, names []string) (layout, e
 }
 
 // nextChange returns a command that brings a healthy cluster closer to the layout, or "" if it has the layout.
-func (l layout) nextChange(state clusterstate.State) string {
+func (l layout) nextChange(state clusterstate.State, catalog shard.Topology) string {
 	if _, exists := state.Keyspace(bulkKeyspace); exists {
 		return "keyspace delete " + bulkKeyspace + " --yes"
 	}
@@ -50,7 +50,12 @@ func (l layout) nextChange(state clusterstate.State) string {
 		return "cluster add --timeout " + adviceTimeout
 	}
 	for _, want := range l.keyspaces {
+		settings, _ := catalog.Keyspace(want.Name)
 		switch k, ok := state.Keyspace(want.Name); {
+		case settings.ReadOnly:
+			return fmt.Sprintf("keyspace alter %s --read-only=false --timeout %s", want.Name, adviceTimeout)
+		case settings.Mode == store.AP && settings.W != want.W:
+			return fmt.Sprintf("keyspace alter %s --w %s --timeout %s", want.Name, want.W, adviceTimeout)
 		case ok && k.Quota != want.Quota:
 			return fmt.Sprintf("keyspace alter %s --quota %d --timeout %s", k.Name, want.Quota, adviceTimeout)
 		case ok && k.Replicas != want.Replicas:

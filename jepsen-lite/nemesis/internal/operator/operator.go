@@ -17,12 +17,15 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/internal/setback"
@@ -40,6 +43,9 @@ type Cluster interface {
 	Restart(ctx context.Context, name string) error
 	Ended(name string) error
 	CatalogMembers(name string) []string
+	Topology(name string) shard.Topology
+	Links() (rules []link.Rule, latency time.Duration)
+	SetFaults(ctx context.Context, rules []link.Rule) error
 	Damage(name string, do engine.Damage) (where string, err error)
 	Revisions(nodes ...string) (map[store.GroupID]uint64, error)
 	Recover(survivors ...string) error
@@ -49,10 +55,12 @@ type Cluster interface {
 
 // Config configures an operator.
 type Config struct {
-	Events    []string // of Names; each happens at least once
-	Keyspaces []string // of the run
-	Seed      int64
-	Until     time.Time // rounds go on at least until then
+	Events      []string // of Names; each happens at least once
+	Keyspaces   []string // of the run
+	Reshardable []string // of Keyspaces, for Reshard
+	Convertible string   // of Reshardable, for Convert
+	Seed        int64
+	Until       time.Time // rounds go on at least until then
 	// Kvctl runs a command of kvctl on the cluster, and returns its standard output.
 	Kvctl func(ctx context.Context, args ...string) ([]byte, error)
 	// Created is called after a keyspace was deleted and created again, until it succeeds. It may be nil.
@@ -86,6 +94,9 @@ type Operator struct {
 	layout   layout
 	setbacks *setbacks
 	disk     smallDisk
+
+	migrations tally
+	readOnly   atomic.Bool // that event is in progress
 
 	undrawn   []string // events that have not happened yet
 	rounds    int
