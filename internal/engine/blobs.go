@@ -64,7 +64,7 @@ func (f guardedBlob) Close() error {
 // Open opens a file for reading. It checks the footer of a blob file first.
 func (g guarded) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	if strings.HasSuffix(name, blobSuffix) {
-		if err := g.e.checkBlob(name, func(context.Context, *blob.FileReader) error { return nil }); err != nil {
+		if err := checkBlob(g.e, name, func(context.Context, *blob.FileReader) error { return nil }); err != nil {
 			return nil, err
 		}
 	}
@@ -90,7 +90,7 @@ func (e *Engine) checkRewrite(info pebble.BlobFileRewriteInfo) {
 }
 
 // checkBlob reads the footer of a blob file and calls check. Damage fails the engine.
-func (e *Engine) checkBlob(path string, check func(context.Context, *blob.FileReader) error) (err error) {
+func checkBlob(e *Engine, path string, check func(context.Context, *blob.FileReader) error) (err error) {
 	defer func() {
 		if errors.Is(err, fs.ErrNotExist) || pebble.IsCorruptionError(err) {
 			err = e.damaged(path, blame(path, err))

@@ -211,7 +211,7 @@ func (l writtenLog) sure() []int64 {
 func tablesToDamage(disk vfs.FS, dir string) ([]pebble.SSTableInfo, error) {
 	e := newEngine(Config{FS: disk}.withDefaults())
 	defer e.cancel()
-	opts := e.options()
+	opts := pebbleOptions(e)
 	opts.ReadOnly = true
 	db, err := pebble.Open(dir, opts)
 	if err != nil {

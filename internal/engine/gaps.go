@@ -114,7 +114,7 @@ func (c *gaps) last(r keyRange, commit uint64) keyRange {
 
 // beginCommit splits the gaps at the rows of a batch, which are all of one group. The caller holds the gate,
 // and then applies the batch.
-func (c *gaps) beginCommit(b *pebble.Batch) {
+func (c *gaps) beginCommit(b rowBatch) {
 	if !c.any.Load() {
 		return
 	}
@@ -186,7 +186,7 @@ func (c *gaps) learn(s *Space, r keyRange) {
 		<-e.gate
 		return
 	}
-	it, err := e.db.NewIter(nil)
+	it, err := e.db.newIterator()
 	<-e.gate
 	if err != nil {
 		c.settle(r, ticket, 0, false)
@@ -200,7 +200,8 @@ func (c *gaps) learn(s *Space, r keyRange) {
 			break
 		}
 	}
-	e.reads.Add(it.Stats().InternalStats.PointCount)
+	_, steps := it.position()
+	e.reads.Add(steps)
 	closed := it.Close() // the scan itself reports a disk that fails
 	c.settle(r, ticket, since, err == nil && closed == nil)
 }

@@ -29,7 +29,7 @@ func (g guarded) Create(name string, category vfs.DiskWriteCategory) (f vfs.File
 	}
 	switch {
 	case category == rewriteCategory:
-		if err := g.e.checkBlob(*g.e.rewriting.Load(), readBlocks); err != nil {
+		if err := checkBlob(g.e, *g.e.rewriting.Load(), readBlocks); err != nil {
 			return nil, err
 		}
 	case isLog(name):

@@ -6,7 +6,6 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
@@ -134,7 +133,7 @@ func Hollow(row []byte) ([]byte, []Link, error) {
 }
 
 // expand returns a linked row with its values, in the memory of buffer.
-func (s *Space) expand(from pebble.Reader, buffer, row []byte) ([]byte, error) {
+func (s *Space) expand(from rowGetter, buffer, row []byte) ([]byte, error) {
 	whole, _, err := assemble(buffer, row, func(l Link, place []byte) error {
 		size := -1
 		_, err := s.e.get(from, s.valueKey(spaceValues, l.Value), func(value []byte) error {

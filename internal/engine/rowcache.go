@@ -82,7 +82,7 @@ func (c *rowCache) space(hash uint64) *spaceSlot { return &c.spaces[hash%uint64(
 
 // beginCommit invalidates the rows that a batch changes in a space. The caller must then apply the batch
 // and call endCommit, before the next commit begins.
-func (c *rowCache) beginCommit(id spaceHash, b *pebble.Batch) {
+func (c *rowCache) beginCommit(id spaceHash, b rowBatch) {
 	space, commit := c.space(id.own), c.visible.Load()+1
 	switch {
 	case b.Count() == 0: // the batch of Engine.Sync changes no row

@@ -5,28 +5,23 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // Scan yields the keys and values from lo up to, not including, hi, in the order of the keys. If hi
 // is nil, it continues to the end of the space. The slices are valid until the next step. An error
 // ends the sequence and is stored in *failed.
 func (v *View) Scan(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
-	return iterate(v, lo, hi, false, failed, (*pebble.Iterator).ValueAndErr)
+	return iterate(v, lo, hi, false, failed, rowIterator.ValueAndErr)
 }
 
 // ScanBack yields the same pairs as Scan, from the last to the first.
 func (v *View) ScanBack(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
-	return iterate(v, lo, hi, true, failed, (*pebble.Iterator).ValueAndErr)
+	return iterate(v, lo, hi, true, failed, rowIterator.ValueAndErr)
 }
 
 // Keys yields the same keys as Scan, with the sizes of their rows. It does not read large rows.
 func (v *View) Keys(lo, hi []byte, failed *error) iter.Seq2[[]byte, int] {
-	return iterate(v, lo, hi, false, failed, func(it *pebble.Iterator) (int, error) {
-		value := it.LazyValue()
-		return value.Len(), nil
-	})
+	return iterate(v, lo, hi, false, failed, func(it rowIterator) (int, error) { return it.valueSize(), nil })
 }
 
 // Last returns a copy of the greatest key below hi and its value; a nil hi is the
@@ -39,10 +34,10 @@ func (v *View) Last(hi []byte) (key, value []byte, ok bool, err error) {
 	return key, value, ok && err == nil, err
 }
 
-func iterate[V any](v *View, lo, hi []byte, back bool, failed *error, read func(*pebble.Iterator) (V, error)) iter.Seq2[[]byte, V] {
+func iterate[V any](v *View, lo, hi []byte, back bool, failed *error, read func(rowIterator) (V, error)) iter.Seq2[[]byte, V] {
 	return func(yield func(key []byte, value V) bool) {
 		whole := keyRange{v.s.key(lo), v.s.bound(hi)}
-		it, err := v.snap.NewIter(&pebble.IterOptions{LowerBound: whole.lo, UpperBound: whole.hi})
+		it, err := v.snap.newIterator(whole)
 		if err != nil {
 			*failed = v.s.e.unread("scan", err)
 			return
@@ -55,7 +50,7 @@ func iterate[V any](v *View, lo, hi []byte, back bool, failed *error, read func(
 		}()
 		for c.next() {
 			var value V
-			if value, err = read(it); err != nil || !yield(it.Key()[len(v.s.prefix):], value) {
+			if value, err = read(it); err != nil || !yield(c.key[len(v.s.prefix):], value) {
 				return
 			}
 		}
@@ -72,12 +67,13 @@ const (
 // cursor moves over the rows of a range, and seeks past its gaps.
 type cursor struct {
 	view  *View
-	it    *pebble.Iterator
+	it    rowIterator
 	back  bool
 	whole keyRange
 	part  keyRange // that it reads
 	rest  keyRange // after part
-	row   []byte   // the key of the last row; nil before the first
+	key   []byte   // of the last row; valid until the next move
+	row   []byte   // a copy of key; nil before the first row
 	seeks uint64
 	steps uint64 // up to the last row
 	err   error
@@ -92,15 +88,15 @@ func (c *cursor) next() bool {
 	if c.err != nil {
 		return false
 	}
-	var key []byte
-	if found {
-		key = c.it.Key()
+	key, steps := c.it.position()
+	if !found {
+		key = nil
 	}
-	steps := c.it.Stats().InternalStats.PointCount + c.seeks*seekSteps
+	steps += c.seeks * seekSteps
 	if steps-c.steps >= c.view.s.e.gaps.minSteps {
 		c.view.s.e.gaps.learn(c.view.s, c.between(key))
 	}
-	c.row, c.steps = append(c.row[:0], key...), steps
+	c.key, c.row, c.steps = key, append(c.row[:0], key...), steps
 	return found
 }
 
@@ -163,7 +159,7 @@ func (c *cursor) between(key []byte) keyRange {
 }
 
 func (c *cursor) close() error {
-	steps := c.it.Stats().InternalStats.PointCount
+	_, steps := c.it.position()
 	c.view.s.e.reads.Add(steps)
 	c.view.s.noteSearches(c.seeks + steps/stepsPerSearch)
 	return cmp.Or(c.err, c.it.Close())
@@ -171,7 +167,7 @@ func (c *cursor) close() error {
 
 // checkEmpty fails the engine if the view has a row in a range that a scan has skipped.
 func (v *View) checkEmpty(r keyRange) error {
-	it, err := v.snap.NewIter(&pebble.IterOptions{LowerBound: r.lo, UpperBound: r.hi})
+	it, err := v.snap.newIterator(r)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/dialkv/dialkv/store"
 )
@@ -95,35 +94,39 @@ func prefixEnd(prefix []byte) []byte {
 // Batch collects writes to one space. Commit applies all of them or none.
 type Batch struct {
 	s       *Space
-	b       *pebble.Batch
+	b       rowBatch
 	deleted []garbage
 }
 
 // Batch returns an empty batch. It must be committed or closed.
-func (s *Space) Batch() *Batch { return &Batch{s: s, b: s.e.db.NewBatch(reuseLarge)} }
-
-// reuseLarge makes Pebble reuse the memory of the largest batches that replicas commit under load.
-var reuseLarge = pebble.WithMaxRetainedSizeBytes(8 << 20)
+func (s *Space) Batch() *Batch { return &Batch{s: s, b: s.e.db.newBatch()} }
 
 // Set stores value under key. Both are copied.
 func (b *Batch) Set(key, value []byte) {
-	op := b.b.SetDeferred(len(b.s.prefix)+len(key), len(value))
-	copy(op.Key[copy(op.Key, b.s.prefix):], key)
-	copy(op.Value, value)
-	must(op.Finish())
+	k, v := b.b.addRow(len(b.s.prefix)+len(key), len(value))
+	copy(k[copy(k, b.s.prefix):], key)
+	copy(v, value)
+}
+
+// set takes a key of the engine, which may be in another space of the group.
+func (b *Batch) set(key, value []byte) {
+	k, v := b.b.addRow(len(key), len(value))
+	copy(k, key)
+	copy(v, value)
 }
 
 // Row adds a row and returns the room for its key and its value, of the given sizes. The caller
 // must fill both before it uses the batch again.
 func (b *Batch) Row(keySize, valueSize int) (key, value []byte) {
-	row := b.b.SetDeferred(len(b.s.prefix)+keySize, valueSize)
-	n := copy(row.Key, b.s.prefix)
-	must(row.Finish()) // this batch has no index, which would need the key at this point
-	return row.Key[n:], row.Value
+	key, value = b.b.addRow(len(b.s.prefix)+keySize, valueSize)
+	return key[copy(key, b.s.prefix):], value
 }
 
 // Delete removes key.
-func (b *Batch) Delete(key []byte) { must(b.b.Delete(b.s.key(key), nil)) }
+func (b *Batch) Delete(key []byte) {
+	k := b.b.addDeletion(len(b.s.prefix) + len(key))
+	copy(k[copy(k, b.s.prefix):], key)
+}
 
 // DeleteSized removes key, whose value has about the given size. The engine gives the space of such
 // rows back within seconds, also if no further writes come.
@@ -190,7 +193,7 @@ func (b *Batch) apply(sync bool) error {
 // Close drops a batch that was not committed. It may be called again.
 func (b *Batch) Close() {
 	if b.b != nil {
-		_ = b.b.Close() // closing a batch only frees memory
+		b.b.release()
 		b.b = nil
 	}
 }

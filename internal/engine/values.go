@@ -57,7 +57,7 @@ func (s *Space) valueKey(kind byte, id ValueID) []byte {
 // SetValues stores the values of a log entry that the links name, each in a row of its own.
 func (b *Batch) SetValues(entry []byte, links []Link) {
 	for _, l := range links {
-		must(b.b.Set(b.s.valueKey(spaceValues, l.Value), entry[l.At:l.At+l.Size], nil))
+		b.set(b.s.valueKey(spaceValues, l.Value), entry[l.At:l.At+l.Size])
 	}
 }
 
@@ -87,13 +87,14 @@ func (vs *Values) Has(id ValueID) (bool, error) {
 
 // Claim keeps a value when its entry leaves the log. The entry must still be in the log.
 func (vs *Values) Claim(b *Batch, id ValueID) {
-	must(b.b.Set(vs.claims.valueKey(spaceClaims, id), nil, nil))
+	b.set(vs.claims.valueKey(spaceClaims, id), nil)
 }
 
 // Release ends the claim to a value of about the given size. Views from before keep the value.
 func (vs *Values) Release(b *Batch, id ValueID, size int) {
 	if id.Index >= vs.swept {
-		must(b.b.Delete(vs.claims.valueKey(spaceClaims, id), nil))
+		key := vs.claims.valueKey(spaceClaims, id)
+		copy(b.b.addDeletion(len(key)), key)
 		return
 	}
 	b.deleteSized(vs.values.valueKey(spaceValues, id), size)

@@ -72,14 +72,14 @@ func (e *Engine) verify(dir string) (exists bool, err error) {
 
 // openOnTrial opens the database read-only, and checks the files that it needs.
 func (e *Engine) openOnTrial(dir string, disk *trialDisk) error {
-	opts := e.options()
+	opts := pebbleOptions(e)
 	opts.FS, opts.ReadOnly, opts.DisableConsistencyCheck = disk, true, true
 	opts.EnsureDefaults()
 	db, err := pebble.Open(dir, opts)
 	if err != nil {
 		return blame(disk.opened, err)
 	}
-	return errors.Join(e.checkTables(db, opts.MakeReaderOptions()), db.Close())
+	return errors.Join(checkTables(e, db, opts.MakeReaderOptions()), db.Close())
 }
 
 // trialDisk is a file system that lists only the lost logs, and cannot open them. A lost log does no harm once
@@ -131,7 +131,7 @@ func (e *Engine) keepSuspicion() {
 }
 
 // checkTables returns ErrCorrupt if a table or a blob file of a read-only database is missing or damaged.
-func (e *Engine) checkTables(db *pebble.DB, opts sstable.ReaderOptions) error {
+func checkTables(e *Engine, db *pebble.DB, opts sstable.ReaderOptions) error {
 	_, err := e.cfg.FS.Stat(e.Path(suspectFile))
 	suspect, readBlob := err == nil, readIndex
 	if suspect {
@@ -151,7 +151,7 @@ func (e *Engine) checkTables(db *pebble.DB, opts sstable.ReaderOptions) error {
 		}
 	}
 	for file := range version.BlobFiles.All() {
-		if err := e.checkBlob(e.Path(database, file.Physical.FileNum.String()+blobSuffix), readBlob); err != nil {
+		if err := checkBlob(e, e.Path(database, file.Physical.FileNum.String()+blobSuffix), readBlob); err != nil {
 			return err
 		}
 	}

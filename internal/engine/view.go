@@ -15,7 +15,7 @@ import (
 // all of them have closed it.
 type View struct {
 	s      *Space
-	snap   *pebble.Snapshot
+	snap   rowSnapshot
 	commit uint64 // snap includes the commits up to this one: see rowCache
 	epoch  *viewEpoch
 	refs   atomic.Int64
@@ -25,7 +25,7 @@ type View struct {
 func (s *Space) View() *View {
 	v := &View{s: s, commit: s.e.rows.visible.Load(), epoch: s.e.reclaim.views.Load()}
 	v.epoch.open.Add(1)
-	v.snap = s.e.db.NewSnapshot() // after commit is read, so that it includes that commit
+	v.snap = s.e.db.newSnapshot() // after commit is read, so that it includes that commit
 	v.refs.Store(1)
 	return v
 }
@@ -99,7 +99,7 @@ func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, 
 }
 
 // get calls use with the value of one of the engine's keys, if there is one, and returns its error.
-func (e *Engine) get(from pebble.Reader, key []byte, use func(value []byte) error) (found bool, err error) {
+func (e *Engine) get(from rowGetter, key []byte, use func(value []byte) error) (found bool, err error) {
 	e.reads.Add(1)
 	value, closer, err := from.Get(key)
 	if err == nil && len(value) == 0 {
@@ -117,7 +117,7 @@ func (e *Engine) get(from pebble.Reader, key []byte, use func(value []byte) erro
 	return true, use(value)
 }
 
-func (e *Engine) getCopy(from pebble.Reader, key []byte) (own []byte, found bool, err error) {
+func (e *Engine) getCopy(from rowGetter, key []byte) (own []byte, found bool, err error) {
 	found, err = e.get(from, key, func(value []byte) error {
 		own = append([]byte{}, value...)
 		return nil
