@@ -165,7 +165,7 @@ var Table = []Row{
 	{Bug: "HideLostGroups", Plan: operated("lose-majority", 1), Must: []Need{Events}, Virtual: Pace{Length: 40 * time.Second}, CaughtBy: by{"operator"}},
 	// The new node must be lost after the old ones are drained, and before one of them has left.
 	{Bug: "DrainedLeaderIdles", Plan: operated("migrate", 0), Must: []Need{Events}, Virtual: Pace{Length: 3 * time.Minute, Rate: 30}, Real: Pace{Length: 3 * time.Minute}, CaughtBy: by{"operator"}},
-	{Bug: "SwitchBeforeCatchUp", Plan: operated("reshard", 0), Must: []Need{Events}, Virtual: Pace{Length: 10 * time.Second, Rate: 100}, CaughtBy: by{"linearizable", "versions", "durability"}},
+	{Bug: "SwitchBeforeCatchUp", Plan: Plan{Workload: "register", Events: []string{"reshard"}, Nodes: 3, Latency: 5 * time.Millisecond}, Must: []Need{Events}, Virtual: Pace{Length: 10 * time.Second, Rate: 100}, CaughtBy: by{"linearizable", "versions", "durability"}},
 	// Other clients must put a watched key before it is read, and delete it before the EXEC.
 	{Bug: "WatchMissesDeletes", Plan: Plan{Workload: "register", Redis: true}, Must: []Need{Redis}, Virtual: Pace{Length: 20 * time.Second, Rate: 200}, Real: quick, CaughtBy: by{"linearizable"}},
 	livenessRow("StarveReturningSource", Plan{Workload: "causal", Liveness: "region-returns"}),
