@@ -81,13 +81,17 @@ func (v *View) awaitUnpaused(ctx context.Context, id uint64, name string) (shard
 			return k, nil
 		}
 		leaderChanged := v.cfg.Replicas.System().LeaderChanged()
-		if ctx.Err() != nil || !v.cfg.Catalog.HasLeader() { // without a leader, other nodes learn the decision first
-			return k, keycopy.Rejection(logpb.Gate_GATE_PAUSED)
+		if !v.cfg.Catalog.HasLeader() { // other nodes may know the decision already
+			return k, &store.Error{
+				Code: store.Unavailable, Try: "another node",
+				Msg: "the keyspace was paused for a migration, and this node cannot reach the catalog's majority to learn the outcome",
+			}
 		}
 		select {
 		case <-next:
 		case <-leaderChanged:
 		case <-ctx.Done():
+			return k, keycopy.Rejection(logpb.Gate_GATE_PAUSED)
 		}
 	}
 }
