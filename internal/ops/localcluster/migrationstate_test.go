@@ -152,3 +152,18 @@ func TestMigrationDoesNotSwitchToAWrongCopy(t *testing.T) {
 		}
 	})
 }
+
+func TestMigrationCatchesUpWithLargeHotKeys(t *testing.T) {
+	linktest.Large(t)
+	linktest.Bubble(t, func(t *testing.T) {
+		s := &site{Memory: memory(t, 1), t: t}
+		k, err := s.client().CreateKeyspace(s.ctx(), client.KeyspaceConfig{Name: "jobs", Mode: store.CP})
+		s.must(nil, err)
+		s.must(nil, s.SlowDisk(s.ctx(), "n1", 20*time.Millisecond))
+		for _, key := range []string{"a", "b", "c", "d"} {
+			s.must(k.Put(s.ctx(), key, make([]byte, store.MaxValue)))
+			defer keepWriting(time.Millisecond, func(int) error { _, err := k.SetTTL(s.ctx(), key, time.Hour); return err })()
+		}
+		s.must(s.migrateAt(s.ctx(), "n1", &kvpb.MigrateRequest{Mode: "ap"}, nil))
+	})
+}

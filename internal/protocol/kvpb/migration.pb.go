@@ -190,6 +190,7 @@ type ExportKeysRequest struct {
 	Page          *string                `protobuf:"bytes,7,opt,name=page,proto3,oneof" json:"page,omitempty"`          // export keys from this one on
 	DigestFrom    *string                `protobuf:"bytes,8,opt,name=digest_from,json=digestFrom,proto3,oneof" json:"digest_from,omitempty"`
 	DigestTo      string                 `protobuf:"bytes,9,opt,name=digest_to,json=digestTo,proto3" json:"digest_to,omitempty"` // excluded; empty: no limit
+	ChangedBytes  uint32                 `protobuf:"varint,10,opt,name=changed_bytes,json=changedBytes,proto3" json:"changed_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -285,6 +286,13 @@ func (x *ExportKeysRequest) GetDigestTo() string {
 		return x.DigestTo
 	}
 	return ""
+}
+
+func (x *ExportKeysRequest) GetChangedBytes() uint32 {
+	if x != nil {
+		return x.ChangedBytes
+	}
+	return 0
 }
 
 type ExportKeysResponse struct {
@@ -598,7 +606,7 @@ const file_kv_v1_migration_proto_rawDesc = "" +
 	"\n" +
 	"size_bytes\x18\x03 \x01(\x04R\tsizeBytes\x12\x1f\n" +
 	"\vheld_leases\x18\x04 \x01(\x04R\n" +
-	"heldLeases\"\xbc\x02\n" +
+	"heldLeases\"\xe1\x02\n" +
 	"\x11ExportKeysRequest\x12\x1f\n" +
 	"\vkeyspace_id\x18\x01 \x01(\x04R\n" +
 	"keyspaceId\x12\x14\n" +
@@ -611,7 +619,9 @@ const file_kv_v1_migration_proto_rawDesc = "" +
 	"\x04page\x18\a \x01(\tH\x01R\x04page\x88\x01\x01\x12$\n" +
 	"\vdigest_from\x18\b \x01(\tH\x02R\n" +
 	"digestFrom\x88\x01\x01\x12\x1b\n" +
-	"\tdigest_to\x18\t \x01(\tR\bdigestToB\v\n" +
+	"\tdigest_to\x18\t \x01(\tR\bdigestTo\x12#\n" +
+	"\rchanged_bytes\x18\n" +
+	" \x01(\rR\fchangedBytesB\v\n" +
 	"\t_positionB\a\n" +
 	"\x05_pageB\x0e\n" +
 	"\f_digest_from\"\xa9\x02\n" +

@@ -14,6 +14,7 @@ import (
 
 const (
 	roundBytes  = 2 << 20   // of the pages of all groups in one round
+	maxBacklogs = 5         // a group exports up to roundBytes<<maxBacklogs of changed keys in a round
 	importBytes = 512 << 10 // an import ends with the key that reaches this
 	maxKeyBytes = 3 << 20   // a larger key, which must have siblings, takes several imports
 	valueCost   = 32        // bytes that a key or a value counts beyond its own
@@ -35,6 +36,9 @@ type source struct {
 	history  string
 	position *uint64 // nil before the first round
 	page     *string // the first key that was not copied yet; nil if there is none
+	// backlogs counts the rounds in a row that have left changes. Each doubles the limit of the next, because a round
+	// that cannot hold all hot keys would never catch up.
+	backlogs int
 }
 
 // target is the state of a new group.
@@ -151,6 +155,7 @@ func (c *copier) round(ctx context.Context, keys keyRange) (_ digest, behind boo
 	responses, err := c.export(ctx, c.from, keys, func(n uint32, r *kvpb.ExportKeysRequest) string {
 		s := c.sources[n]
 		r.Position, r.Page, r.PageBytes = s.position, s.page, roundBytes/c.from.Groups
+		r.ChangedBytes = roundBytes << min(s.backlogs, maxBacklogs)
 		return s.node
 	})
 	if err != nil {
@@ -194,6 +199,9 @@ func (c *copier) advance(s *source, r *kvpb.ExportKeysResponse) error {
 		return keycopy.ErrGap
 	}
 	s.history, s.position, s.page = r.History, new(r.Position), r.NextPage
+	if s.backlogs++; !r.Behind {
+		s.backlogs = 0
+	}
 	if s.page != nil {
 		c.bounds = append(c.bounds, *s.page)
 	}

@@ -106,8 +106,11 @@ func (j *job) awaitMoves(ctx context.Context) error {
 }
 
 var (
-	errAborted = &store.Error{Code: store.Conflict, Msg: "the change was aborted: the keyspace or its copy was deleted, or this node was unreachable"}
-	errMoved   = &store.Error{Code: store.Conflict, Msg: "the members of a group changed during the copy", Try: "the same command again"}
+	errAborted = &store.Error{
+		Code: store.Conflict, Try: "kvctl keyspace list, then the same command again",
+		Msg: "the change was aborted: the keyspace or its copy was deleted, or this node was unreachable",
+	}
+	errMoved = &store.Error{Code: store.Conflict, Msg: "the members of a group changed during the copy", Try: "the same command again"}
 )
 
 // reload reads both keyspaces from the node's copy of the catalog.

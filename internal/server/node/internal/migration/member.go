@@ -18,9 +18,6 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// changeBytes limits the changed keys that a group exports in one round.
-const changeBytes = 2 << 20
-
 // FollowGate makes the gate of a cp group that of the catalog while this node leads it, until ctx ends. An ap
 // replica reads its gate from the catalog.
 func (s *Service) FollowGate(ctx context.Context, id store.GroupID, replica replicas.Replica) {
@@ -152,7 +149,7 @@ func (s *Service) ExportKeys(ctx context.Context, r *kvpb.ExportKeysRequest) (*k
 func exportChanges(v keycopy.View, r *kvpb.ExportKeysRequest, out *kvpb.ExportKeysResponse) (failed error) {
 	seen, size := make(map[string]bool), 0
 	err := v.Changes(r.GetPosition(), func(position uint64, keys ...string) bool {
-		if size >= changeBytes {
+		if size >= int(r.ChangedBytes) {
 			out.Position, out.Behind = position-1, true
 			return false
 		}
