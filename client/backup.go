@@ -224,7 +224,7 @@ func (s *backupSaver) save(ctx context.Context, out io.Writer, names []string) (
 		s.meter.Groups += int(k.Groups)
 	}
 	for _, k := range chosen {
-		switch err := s.saveKeyspace(ctx, k); {
+		switch k, err := s.saveCurrent(ctx, k); {
 		case err == nil:
 			m.Keyspaces = append(m.Keyspaces, k)
 		case !errors.Is(err, store.NoSuchKeyspace) || len(names) > 0:
@@ -235,6 +235,24 @@ func (s *backupSaver) save(ctx context.Context, out io.Writer, names []string) (
 		return Backup{}, fileError("the backup cannot be written", err)
 	}
 	return describeBackup(m, s.file.Bytes())
+}
+
+// saveCurrent saves a keyspace, and starts again if a migration replaces its groups. It returns what it has saved.
+func (s *backupSaver) saveCurrent(ctx context.Context, k *logpb.BackupKeyspace) (*logpb.BackupKeyspace, error) {
+	err := s.saveKeyspace(ctx, k)
+	if !errors.Is(err, store.NoSuchKeyspace) || !s.nodes.c.wasMigrated(shard.Keyspace{ID: k.Id, Name: k.Name}) {
+		return k, err
+	}
+	now := new(kvpb.BeginBackupResponse)
+	if err := s.nodes.catalog(ctx, kvpb.Backup_BeginBackup_FullMethodName, new(kvpb.BeginBackupRequest), now); err != nil {
+		return nil, err
+	}
+	chosen, err := chooseKeyspaces(now.GetManifest().GetKeyspaces(), []string{k.Name}, "the cluster")
+	if err != nil {
+		return nil, err
+	}
+	s.meter.Groups += int(chosen[0].Groups) - (int(k.Groups) - len(k.Saved))
+	return s.saveCurrent(ctx, chosen[0])
 }
 
 // saveKeyspace writes the groups of a keyspace, and adds them to k.

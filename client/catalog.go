@@ -20,13 +20,14 @@ import (
 type KeyspaceConfig struct {
 	Name       string
 	Mode       store.Mode
-	Groups     uint32           // cannot be changed later; 1 if zero
+	Groups     uint32           // 1 if zero; kvctl keyspace alter changes it, and the mode
 	Replicas   uint32           // of each group; as many as there are nodes, 5 at most, if zero
 	Policy     store.Policy     // ap: LWW if zero
 	W          store.W          // ap: WLocal if zero
 	Durability store.Durability // ap: Fsync if zero
 	LeaderZone string           // cp: see Client.SetLeaderZone
 	Quota      uint64           // in bytes; none if zero: see Client.SetQuota
+	ReadOnly   bool             // set by kvctl keyspace alter --read-only; a new keyspace cannot have it
 }
 
 func (k KeyspaceConfig) request() *kvpb.CreateKeyspaceRequest {
@@ -46,7 +47,7 @@ func (k KeyspaceConfig) request() *kvpb.CreateKeyspaceRequest {
 func configOf(k shard.Keyspace) KeyspaceConfig {
 	return KeyspaceConfig{
 		Name: k.Name, Mode: k.Mode, Groups: k.Groups, Replicas: uint32(len(k.Members(0))),
-		Policy: k.Policy, W: k.W, Durability: k.Durability, LeaderZone: k.LeaderZone, Quota: k.Quota,
+		Policy: k.Policy, W: k.W, Durability: k.Durability, LeaderZone: k.LeaderZone, Quota: k.Quota, ReadOnly: k.ReadOnly,
 	}
 }
 
@@ -61,6 +62,9 @@ const keyspaceTimeout = time.Minute
 func (c *Client) CreateKeyspace(ctx context.Context, cfg KeyspaceConfig) (*Keyspace, error) {
 	if cfg.Mode == 0 {
 		return nil, &store.Error{Code: store.Invalid, Op: "create", Keyspace: cfg.Name, Msg: "the keyspace has no mode", Try: "store.CP or store.AP"}
+	}
+	if cfg.ReadOnly {
+		return nil, &store.Error{Code: store.Invalid, Op: "create", Keyspace: cfg.Name, Msg: "a new keyspace cannot be read-only", Try: "a KeyspaceConfig without ReadOnly"}
 	}
 	ctx, cancel := limited(ctx, 0, keyspaceTimeout)
 	defer cancel()

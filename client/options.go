@@ -137,7 +137,8 @@ func Fenced(f Fence) Option {
 }
 
 // InGroup restricts a Scan, a Count, Leases, a Watch, or a Read of one page to one group, given by
-// its shard. For a Write without a key it selects the group of the lease.
+// its shard. For a Write without a key it selects the group of the lease. A migration moves keys between
+// shards, so a loop over them must start again if Proof.Group.Keyspace changes.
 func InGroup(shard uint32) Option { return func(o *options) { o.shard = &shard } }
 
 // Progress makes a Watch also return progress notices, which are changes without events: all

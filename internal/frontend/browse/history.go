@@ -93,14 +93,11 @@ func HistoryOf(ctx context.Context, c *client.Client, keyspace, key string, limi
 		return History{}, err
 	}
 	k := c.Keyspace(keyspace)
-	mode, err := k.Mode(ctx)
+	end, err := k.Read(ctx, store.Query{Key: key}, opts...)
 	if err != nil {
 		return History{}, err
 	}
-	r := &replay{History: History{Mode: mode}, k: k, key: key, limit: limit, opts: opts}
-	if r.end, err = k.Read(ctx, store.Query{Key: key}, opts...); err != nil {
-		return History{}, err
-	}
+	r := &replay{k: k, key: key, limit: limit, opts: opts, end: end}
 	t, err := c.Topology(ctx)
 	if err != nil {
 		return History{}, err
@@ -109,8 +106,8 @@ func HistoryOf(ctx context.Context, c *client.Client, keyspace, key string, limi
 	if !known {
 		return History{}, &store.Error{Code: store.Unavailable, Keyspace: keyspace, Msg: "the keyspace has just been created, replaced or deleted", Try: "again"}
 	}
-	r.migrated = settings.OriginID != 0
-	if mode == store.AP {
+	r.Mode, r.migrated = settings.Mode, settings.OriginID != 0
+	if r.Mode == store.AP {
 		r.volatile = settings.Durability != store.Fsync
 		r.confirm(ctx)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -17,11 +18,12 @@ type keyspaceJSON struct {
 	Durability string `json:"durability,omitempty"`
 	LeaderZone string `json:"leader_zone,omitempty"`
 	Quota      uint64 `json:"quota_bytes,omitempty"`
+	ReadOnly   bool   `json:"read_only,omitempty"`
 	Groups     uint32 `json:"groups"`
 }
 
 func keyspaceOf(k client.KeyspaceConfig) keyspaceJSON {
-	out := keyspaceJSON{Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, LeaderZone: k.LeaderZone, Quota: k.Quota}
+	out := keyspaceJSON{Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, LeaderZone: k.LeaderZone, Quota: k.Quota, ReadOnly: k.ReadOnly}
 	if k.Mode == store.AP {
 		out.Conflict, out.W, out.Durability = k.Policy.String(), k.W.String(), k.Durability.String()
 	}
@@ -38,7 +40,9 @@ func (c *call) keyspaces() (any, error) {
 	}
 	list := []keyspaceJSON{}
 	for _, k := range known {
-		list = append(list, keyspaceOf(k))
+		if !backup.IsStaging(k.Name) {
+			list = append(list, keyspaceOf(k))
+		}
 	}
 	return map[string]any{"keyspaces": list}, nil
 }

@@ -587,6 +587,7 @@ components:
               durability: {type: string, enum: [fsync, os, memory]}
               leader_zone: {type: string}
               quota_bytes: {type: integer}
+              read_only: {type: boolean, description: "writes are rejected with 403"}
               groups: {type: integer}
     NewKeyspace:
       type: object

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -169,11 +170,14 @@ func (p *Page) rulesOf(nodes []string, faults []*kvpb.FaultsResponse) (rules []l
 	return nil, false
 }
 
-// keyspacesOf returns the keyspaces for display, cp first. It leaves out replicas on nodes that do
-// not answer.
+// keyspacesOf returns the keyspaces for display, cp first. It leaves out staging keyspaces, and replicas
+// on nodes that do not answer.
 func keyspacesOf(s clusterstate.State) []keyspaceState {
 	keyspaces := []keyspaceState{}
 	for _, k := range s.Keyspaces {
+		if backup.IsStaging(k.Name) {
+			continue
+		}
 		out := keyspaceState{ID: k.ID, Name: k.Name, Mode: k.Mode}
 		for _, g := range k.Groups {
 			out.Groups = append(out.Groups, groupOf(k.Mode, g))

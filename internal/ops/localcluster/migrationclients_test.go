@@ -2,6 +2,7 @@ package localcluster_test
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -16,8 +17,10 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/browse"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -47,13 +50,15 @@ func putBatch(ctx context.Context, k *client.Keyspace, prefix string) error {
 	return err
 }
 
-// jobsAt returns a handle of a new client that knows the current groups.
-func (s *site) jobsAt(node string) *client.Keyspace {
+func (s *site) jobsAt(node string) *client.Keyspace { return s.informedClient(node).Keyspace("jobs") }
+
+// informedClient returns a new client that knows the current groups.
+func (s *site) informedClient(node string) *client.Client {
 	c, err := s.Client(s.ctx(), node)
 	s.must(nil, err)
 	s.t.Cleanup(func() { _ = c.Close() })
 	s.must(c.Keyspace("jobs").Count(s.ctx(), fixed))
-	return c.Keyspace("jobs")
+	return c
 }
 
 // addGoProbes gives each probe its own client, so that none learns of the migration from another.
@@ -240,7 +245,12 @@ func probeAcrossMigration(t *testing.T, from, to client.KeyspaceConfig, every ti
 	for _, at := range []string{"", "n1"} {
 		s.addGoProbes(probes, at, from.Mode == store.CP && to.Mode == store.CP)
 		s.addPositions(after, at, client.InGroup(from.Groups-1))
-		stale := s.jobsAt(at)
+		stale, reader := s.jobsAt(at), s.informedClient(at)
+		after["history@"+at] = func() error {
+			_, err := reader.Keyspace("jobs").Put(s.ctx(), "past"+at, nil)
+			h, failed := browse.HistoryOf(s.ctx(), reader, "jobs", "past"+at, 0)
+			return expect(len(h.Changes) == 1 && !h.Complete(), true, cmp.Or(err, failed))
+		}
 		after["last group@"+at] = func() error { _, err := stale.Count(s.ctx(), fixed, client.InGroup(to.Groups-1)); return err }
 	}
 	s.addFrontendProbes(probes)
@@ -312,4 +322,129 @@ func TestNoCallFailsInALongPause(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestConditionsAndLeasesAcrossAMigration(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s, k := migrationSite(t, time.Millisecond, client.KeyspaceConfig{Mode: store.CP})
+		s.must(nil, putBatch(s.ctx(), k, ""))
+		item, err := k.Get(s.ctx(), "1")
+		s.must(nil, err)
+		lease, err := k.Grant(s.ctx(), "1", time.Hour)
+		s.must(nil, err)
+		do, watchers := s.redis(), map[string]func(string) string{}
+		for _, key := range []string{"1", "2", "3", "absent"} {
+			watchers[key] = s.redis()
+			watchers[key]("WATCH " + key)
+		}
+		s.must(nil, expect(do("SET 2 v")+do("SET absent v")+do("DEL 3 absent"), "+OK+OK:2", nil))
+		locker, writer := s.jobsAt("n1"), s.jobsAt("")
+		s.migrate("", 4)
+
+		for key, do := range watchers {
+			if reply := do("MULTI") + do("GET "+key) + do("EXEC"); strings.HasSuffix(reply, "*-1") != (key != "1") {
+				t.Errorf("the transaction that watches %s: %s", key, reply)
+			}
+		}
+		if err := lease.KeepAlive(s.ctx()); !errors.Is(err, store.NotFound) {
+			t.Errorf("an old lease: %v", err)
+		}
+		if _, err := k.Put(s.ctx(), "1", nil, client.IfUnchanged(item)); !errors.Is(err, store.Conflict) {
+			t.Errorf("an old item: %v", err)
+		}
+		item, err = k.Get(s.ctx(), "1")
+		s.must(nil, err)
+		s.must(writer.Put(s.ctx(), "1", nil, client.IfUnchanged(item)))
+		s.must(nil, s.lock(locker, "a").Detach().Revoke(s.ctx()))
+	})
+}
+
+// The mirror's node is isolated ever later in the pause, until the switch succeeds without it.
+func TestMirrorAtANodeThatMissesTheSwitch(t *testing.T) {
+	linktest.Large(t)
+	linktest.Bubble(t, func(t *testing.T) {
+		const latency = 10 * time.Millisecond
+		s, _ := migrationSite(t, latency, client.KeyspaceConfig{Mode: store.AP})
+		m, err := s.jobsAt("n3").Mirror(t.Context(), client.MirrorConfig{})
+		s.must(nil, err)
+		defer m.Close()
+		for delay := 12 * latency; ; delay += 2 * latency {
+			isolate := sync.OnceFunc(func() { time.Sleep(delay); s.isolate("n3") })
+			_, err := s.migrateAt(s.ctx(), "n2", &kvpb.MigrateRequest{Groups: 2}, func(p kvpb.MigrateResponse_Phase) {
+				if p == kvpb.MigrateResponse_PHASE_PAUSE {
+					isolate()
+				}
+			})
+			if err == nil || delay > time.Second {
+				s.must(nil, err)
+				break
+			}
+			s.must(nil, s.SetFaults(s.ctx(), nil))
+			time.Sleep(5 * time.Second)
+		}
+		r, err := s.jobsAt("n1").Put(s.ctx(), "k", nil)
+		s.must(nil, err)
+		written := time.Now()
+		time.Sleep(5 * time.Second)
+		if err := m.Await(t.Context(), r); !errors.Is(err, store.Unavailable) || m.Age() < time.Since(written) {
+			t.Errorf("the isolated mirror has the age %v: %v", m.Age(), err)
+		}
+		s.must(nil, s.SetFaults(s.ctx(), nil))
+		err = m.Await(s.ctx(), r)
+		s.must(nil, expect(m.Get("k").Found, true, err))
+	})
+}
+
+func TestBackupStartsAgainAfterAMigration(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s := &site{Memory: memoryOf(t, localcluster.MemoryConfig{Nodes: 3, Latency: time.Millisecond, Certs: true}), t: t}
+		s.must(s.client().CreateKeyspace(s.ctx(), client.KeyspaceConfig{Name: "jobs", Mode: store.CP, Groups: 3}))
+		s.must(s.admin().SetUser(s.ctx(), &kvpb.SetUserRequest{Name: "alice"}))
+		s.must(s.admin().Grant(s.ctx(), &kvpb.GrantRequest{Role: "alice", Range: &kvpb.KeyRange{Keyspace: "jobs", Rights: []string{"read", "write"}}}))
+		token, err := s.admin().AddToken(s.ctx(), &kvpb.AddTokenRequest{User: "alice"})
+		s.must(nil, err)
+		time.Sleep(time.Second)
+		alice, err := s.ClientAs(s.ctx(), "", token.GetSecret())
+		s.must(nil, err)
+		defer alice.Close()
+		k := alice.Keyspace("jobs")
+		s.must(nil, putBatch(s.ctx(), k, fixed.Prefix))
+		c, file, migrate := s.client(), new(bytes.Buffer), sync.OnceFunc(func() { s.migrate("ap", 2) })
+		s.must(c.SaveBackup(s.ctx(), file, client.BackupConfig{Progress: func(client.BackupProgress) { migrate() }}))
+		s.must(nil, c.DeleteKeyspace(s.ctx(), "jobs"))
+		s.must(c.RestoreBackup(s.ctx(), bytes.NewReader(file.Bytes()), client.RestoreConfig{}))
+		time.Sleep(time.Second)
+		n, err := k.Count(s.ctx(), fixed)
+		s.must(nil, expect(n, fixedKeys, err))
+		mode, err := k.Mode(s.ctx())
+		s.must(nil, expect(mode, store.AP, err))
+	})
+}
+
+func TestFrontendsOfAReadOnlyKeyspace(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s, _ := migrationSite(t, time.Millisecond, client.KeyspaceConfig{Mode: store.CP})
+		do, request := s.redis(), s.http()
+		do("SET k 1 EX 100")
+		s.must(s.alterJobs(&kvpb.AlterKeyspaceRequest{ReadOnly: new(true)}))
+		for _, read := range []string{
+			"GET k", "MGET k l", "EXISTS k l", "TTL k", "STRLEN k", "TYPE k", "DBSIZE", "KEYS *", "SCAN 0", "WATCH k", "MULTI", "GET k", "EXEC",
+			`EVAL "return redis.call('get','k')" 1 k`,
+		} {
+			if reply := do(read); reply[0] == '-' {
+				t.Errorf("%s: %s", read, reply)
+			}
+		}
+		for _, write := range []string{"SET k 2", "MSET k 2 l 2", "DEL k l", "INCR k", "EXPIRE k 5", "APPEND k 2", "FLUSHDB", `EVAL "return redis.call('del','k')" 1 k`} {
+			if reply := do(write); !strings.HasPrefix(reply, "-READONLY ") {
+				t.Errorf("%s: %s", write, reply)
+			}
+		}
+		if status, body := request("PUT", "/jobs/keys/k", ""); status != http.StatusForbidden || !strings.Contains(body, "--read-only=false") {
+			t.Errorf("PUT: %d %s", status, body)
+		}
+		if _, body := request("GET", "", ""); !strings.Contains(body, "read_only") {
+			t.Errorf("the list of keyspaces: %s", body)
+		}
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -100,6 +101,7 @@ func (c *conflicts) groups(ctx context.Context, cl *client.Client, k *client.Key
 		return err
 	}
 	space, _ := t.Keyspace(k.Name())
+	ctx = protocol.WithKeyspaceID(ctx, space.Name, space.ID)
 	for shard := range max(1, space.Groups) {
 		q := store.Query{Prefix: c.prefix, Limit: scanPage, Siblings: true}
 		in := append(opts[:len(opts):len(opts)], client.InGroup(shard))

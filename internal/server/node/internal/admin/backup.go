@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -81,6 +82,9 @@ func (a backupServer) SaveGroup(r *kvpb.SaveGroupRequest, stream grpc.ServerStre
 	held, k, err := a.replica(r.GetCluster(), store.GroupID{Keyspace: r.GetKeyspaceId(), Shard: r.GetShard()}, a.cfg.Replicas.Serving)
 	if err != nil {
 		return err
+	}
+	if k.Paused { // the node may have missed the switch
+		return keycopy.Rejection(logpb.Gate_GATE_PAUSED)
 	}
 	out := pacedWriter(stream, r.GetBytesPerSecond())
 	if c, ok := held.(replicas.CP); ok {

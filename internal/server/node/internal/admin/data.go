@@ -91,7 +91,10 @@ func (a *Server) SaveSnapshot(r *kvpb.SaveSnapshotRequest, stream grpc.ServerStr
 	if err != nil {
 		return err
 	}
-	k, _ := a.cfg.Catalog.Topology().KeyspaceByID(id.Keyspace)
+	k, known := a.cfg.Catalog.Topology().KeyspaceByID(id.Keyspace)
+	if k.Paused || !known { // other groups may have replaced this one
+		return &store.Error{Code: store.Unavailable, Node: a.cfg.Node, Group: id, Msg: "the keyspace is being migrated or deleted", Try: "the same command again"}
+	}
 	send := func(part []byte) error { return stream.Send(&kvpb.SnapshotChunk{Data: part}) }
 	return replica.Save(stream.Context(), cp.Origin{Cluster: a.cfg.Cluster, Keyspace: k.Name}, chunks{chunkBytes, send})
 }
