@@ -140,8 +140,7 @@ func (p *place) resumeAfter(q *store.WatchQuery, since string) (uint64, error) {
 		return 0, err
 	}
 	if q.Since = t.For(p.group, store.Monotonic); q.Since == nil {
-		// Since a migration, even a scan of an empty group leaves an entry. The history of a key starts without a token.
-		if p.keyspace.OriginID != 0 && (since != "" || q.Key == "") {
+		if p.keyspace.OriginID != 0 { // even a scan of an empty group has left an entry since
 			return 0, protocol.OldPosition()
 		}
 		q.From = 1
