@@ -19,6 +19,11 @@ func (r *Replica) Flush() error { return r.annotate("alter", r.applier.Flush()) 
 // Import replaces the state of keys, and returns an entry that includes the change. It waits for all members, so
 // that the log is not cut before they have read it. All imports of a group must go to the same replica.
 func (r *Replica) Import(ctx context.Context, batch *logpb.Import) (store.Entry, error) {
+	if batch.GetNumber() == 1 { // the responses have the members' clocks, by whose median deadlines are set
+		if err := r.bounded(ctx, time.Now(), 0, new(store.Proof)); err != nil {
+			return nil, r.annotate("import", err)
+		}
+	}
 	r.tracker.Acks.Awaited.Add(1)
 	defer r.tracker.Acks.Awaited.Add(-1)
 	last, err := r.applier.Import(batch)

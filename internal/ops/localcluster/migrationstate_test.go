@@ -167,3 +167,21 @@ func TestMigrationCatchesUpWithLargeHotKeys(t *testing.T) {
 		s.must(s.migrateAt(s.ctx(), "n1", &kvpb.MigrateRequest{Mode: "ap"}, nil))
 	})
 }
+
+func TestConversionKeepsTTLsDespiteOneWrongClock(t *testing.T) {
+	for _, skew := range []time.Duration{-time.Hour, time.Hour} {
+		linktest.Bubble(t, func(t *testing.T) {
+			s, k := migrationSite(t, 0, client.KeyspaceConfig{Mode: store.CP})
+			s.must(k.Put(s.ctx(), "k", nil, client.WithTTL(time.Minute)))
+			expires := time.Now().Add(time.Minute)
+			s.must(nil, s.Skew(s.ctx(), "n2", skew))
+			for _, mode := range []string{"ap", "cp"} {
+				s.migrate(mode, 1)
+				time.Sleep(2 * time.Second)
+				if item, err := k.Get(s.ctx(), "k"); (item.TTL() - time.Until(expires)).Abs() > time.Second {
+					t.Errorf("with a skew of %v, the key has %v left on %s, want %v: %v", skew, item.TTL(), mode, time.Until(expires), err)
+				}
+			}
+		})
+	}
+}

@@ -63,7 +63,8 @@ func effects(from, to shard.Keyspace) (list []string) {
 	add(toAP,
 		"Strong reads and quorum scans fail. The default consistency level becomes causal, so a read may miss the writes of other clients.",
 		"Transactions, conditional writes, increments, leases, locks, elections and snapshots fail, as do Redis commands that need them.",
-		"Keys lose their revisions, and a TTL changes only with a put. Of concurrent writes, the last one wins (lww).")
+		"Keys lose their revisions, and a TTL follows the wall clocks and changes only with a put. Of concurrent writes, the last one wins (lww).")
+	add(wasCP && isCP, "Leases without keys expire. Keys keep their TTLs, under new lease IDs.")
 	add(toAP && to.W == store.WLocal, "With w=local, one replica acknowledges a write, which can be lost with its disk. --w majority prevents that.")
 	add(toAP && from.LeaderZone != "", "The leader zone "+from.LeaderZone+" is removed.")
 	add(toCP,
