@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -19,7 +20,13 @@ func TestMigrationKeepsGrants(t *testing.T) {
 		s := securedSite(t)
 		user := s.user("worker")
 		for _, mode := range []string{"ap", "cp"} {
-			s.must(s.migrateAt(s.ctx(), "n1", &kvpb.MigrateRequest{Mode: mode}, nil))
+			s.must(s.migrateAt(s.ctx(), "n1", &kvpb.MigrateRequest{Mode: mode, Groups: 4}, func(kvpb.MigrateResponse_Phase) {
+				time.Sleep(20 * time.Millisecond)
+				copied := &kvpb.KeyRange{Keyspace: backup.MigrationName("jobs"), Rights: []string{"write"}}
+				if _, err := s.admin().Grant(s.ctx(), &kvpb.GrantRequest{Role: "worker", Range: copied}); err == nil {
+					t.Error("a grant on the copy was accepted")
+				}
+			}))
 			s.must(user.Put(s.ctx(), "a/k", nil))
 			if _, err := user.Put(s.ctx(), mode+"/k", nil); !errors.Is(err, store.Denied) {
 				t.Errorf("a put without a grant: %v", err)
@@ -41,8 +48,8 @@ func TestRevisionsGrowAcrossMigrationsDespiteASlowClock(t *testing.T) {
 		} {
 			migrate()
 			r, err := k.Put(s.ctx(), "k", nil)
-			if err != nil || r.Revision <= last {
-				t.Fatalf("revision %d follows %d: %v", r.Revision, last, err)
+			if err != nil || r.Revision <= last || int64(r.Revision) > time.Now().Add(5*time.Second).UnixMicro() {
+				t.Fatalf("revision %d follows %d, or is far ahead of the clock: %v", r.Revision, last, err)
 			}
 			last = r.Revision
 		}

@@ -46,6 +46,9 @@ func (c *Catalog) Gate(keyspace uint64) (gate logpb.Gate, revision uint64, exist
 	return gate, v.Revision, exists
 }
 
+// ErrStaging rejects a call that names a staging keyspace.
+var ErrStaging = &store.Error{Code: store.Invalid, Msg: "the keyspace is an unfinished copy of another one", Try: "the name of the original keyspace"}
+
 func migrated(name string) error {
 	return &store.Error{
 		Code: store.NoSuchKeyspace, Reason: store.KeyspaceMigrated, Keyspace: name,

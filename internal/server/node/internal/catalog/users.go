@@ -159,6 +159,9 @@ func (c *Catalog) Grant(ctx context.Context, role, keyspace, prefix string, righ
 		if err != nil {
 			return err
 		}
+		if k.Migration != nil { // it has the origin of its source
+			return ErrStaging
+		}
 		g.Keyspace = k.Origin()
 	}
 	t := c.view.Load().access

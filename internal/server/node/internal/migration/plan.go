@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/backup"
@@ -39,7 +40,7 @@ func (s *Service) newJob(ctx context.Context, r *kvpb.MigrateRequest) (_ *job, e
 		return nil, err
 	}
 	if backup.IsStaging(r.GetName()) {
-		return nil, &store.Error{Code: store.Invalid, Msg: "the keyspace is an unfinished copy of another one"}
+		return nil, catalog.ErrStaging
 	}
 	if other, _ := j.topology.Keyspace(backup.MigrationName(r.GetName())); other.Migration != nil {
 		return nil, inProgress(other.Name, other.Migration.Coordinator)
@@ -66,7 +67,7 @@ func (j *job) plan(ctx context.Context) (*kvpb.MigrationPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	j.target.FirstRevision = revision.After(max(state.revision, j.source.FirstRevision), j.cfg.Catalog.Clock())
+	j.target.FirstRevision = firstRevision(max(state.revision, j.source.FirstRevision), j.cfg.Catalog.Clock())
 	plan := &kvpb.MigrationPlan{From: protocol.ToKeyspace(j.source), To: protocol.ToKeyspace(j.target), SizeBytes: state.size}
 	if j.target.Durability == store.Memory {
 		return plan, nil
@@ -83,6 +84,13 @@ func (j *job) plan(ctx context.Context) (*kvpb.MigrationPlan, error) {
 		plan.Space = append(plan.Space, space)
 	}
 	return plan, nil
+}
+
+// firstRevision returns the revision at which the copy begins. If the source is ahead of the clock, it leaves room only
+// for the writes during the copy, because a later keyspace of that name would begin at the clock again.
+func firstRevision(known uint64, now time.Time) uint64 {
+	const headroom = 1_000_000 // one second of the clock
+	return min(revision.After(known, now), max(revision.After(0, now), known+headroom))
 }
 
 func checkSpace(plan *kvpb.MigrationPlan) error {

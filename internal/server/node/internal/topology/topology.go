@@ -73,7 +73,7 @@ func (v *View) awaitUnpaused(ctx context.Context, id uint64, name string) (shard
 		case err != nil:
 			return k, err
 		case k.Migration != nil && k.Name == name:
-			return k, &store.Error{Code: store.Invalid, Keyspace: name, Msg: "the keyspace is an unfinished copy of another one"}
+			return k, catalog.ErrStaging
 		case !k.Paused:
 			if id == 0 && k.OriginID != 0 && v.Get().Revision < v.cfg.Catalog.Topology().Revision {
 				v.Refresh()
