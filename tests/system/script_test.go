@@ -2,13 +2,10 @@ package system
 
 import (
 	"errors"
-	"fmt"
-	"io/fs"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,88 +28,6 @@ func TestMutantsAreCaughtInRealTime(t *testing.T) {
 		t.Skip("no bugs are planted in this build: go test -tags mutants")
 	}
 	runScripts(t, filepath.Join("testdata", "mutants"))
-}
-
-// TestDocsRun runs the console blocks of the README and of docs, page by page. Each line "$ kvctl
-// …" must end with status 0, or with the status in its comment ("# exit 4"). A block may also compare
-// files with cmp, call curl and redis-cli, and wait for a command that ends with "&" ("$ wait  # prints no WORD").
-func TestDocsRun(t *testing.T) {
-	linktest.Long(t)
-	dir := t.TempDir()
-	pages := []string{filepath.Join(root, "README.md")}
-	err := filepath.WalkDir(filepath.Join(root, "docs"), func(path string, _ fs.DirEntry, err error) error {
-		if strings.HasSuffix(path, ".md") {
-			pages = append(pages, path)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	commands := 0
-	for _, page := range pages {
-		text, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		lines := consoleScript(t, page, string(text))
-		if commands += len(lines); len(lines) == 0 {
-			continue
-		}
-		name := strings.TrimSuffix(filepath.Base(page), ".md") + ".txt"
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if commands < 20 {
-		t.Errorf("only %d commands were found in %d pages", commands, len(pages))
-	}
-	runScripts(t, dir)
-}
-
-var (
-	consoleBlock   = regexp.MustCompile("(?s)```console\n(.*?)```")
-	expectedStatus = regexp.MustCompile(`\s+# exit (\d+)$`)
-	waitLine       = regexp.MustCompile(`^\$ wait\s+# prints no (\w+)$`)
-)
-
-// consoleScript returns the commands of a page as lines of a test script.
-func consoleScript(t *testing.T, page, text string) (script []string) {
-	for _, block := range consoleBlock.FindAllStringSubmatch(text, -1) {
-		for line := range strings.Lines(block[1]) {
-			steps := scriptLines(strings.TrimSpace(line))
-			if steps == nil {
-				t.Fatalf("%s: a console block has %q, which is not a kvctl command", page, line)
-			}
-			script = append(script, steps...)
-		}
-	}
-	return script
-}
-
-// scriptLines translates a line of a console block. It returns nil if it cannot.
-func scriptLines(line string) []string {
-	if m := waitLine.FindStringSubmatch(line); m != nil {
-		return []string{"wait", "stdout .", "! stdout " + m[1]}
-	}
-	command := strings.ReplaceAll(strings.TrimPrefix(line, "$ "), `"`, "'")
-	switch {
-	case strings.HasPrefix(line, "$ cmp "):
-		return []string{command}
-	case strings.HasPrefix(line, "$ curl "):
-		return []string{"[exec:curl] exec curl --fail" + strings.TrimPrefix(command, "curl")}
-	case strings.HasPrefix(line, "$ redis-cli "):
-		return []string{"[exec:redis-cli] exec redis-cli -e" + strings.TrimPrefix(command, "redis-cli")}
-	case !strings.HasPrefix(line, "$ kvctl "):
-		return nil
-	case strings.HasSuffix(line, " &"):
-		return []string{"exec " + command}
-	}
-	status := "0"
-	if m := expectedStatus.FindStringSubmatch(command); m != nil {
-		status, command = m[1], strings.TrimSuffix(command, m[0])
-	}
-	return []string{fmt.Sprintf("exits %s %s", status, command)}
 }
 
 // root is the directory of the root module.
@@ -143,8 +58,13 @@ func runScripts(t *testing.T, dir string) {
 		Condition: func(name string) (bool, error) {
 			return map[string]bool{"race": slices.Contains(buildFlags(), "-race=true"), "mutants": mutant.Enabled, "long": linktest.IsLong()}[name], nil
 		},
-		Cmds: map[string]func(*testscript.TestScript, bool, []string){"exits": exits, "addresses": addresses, "closed": closedAddress, "damage": damage},
+		Cmds: scriptCommands,
 	})
+}
+
+// scriptCommands are available to scripts in addition to the commands of testscript.
+var scriptCommands = map[string]func(*testscript.TestScript, bool, []string){
+	"exits": exits, "printed": printed, "addresses": addresses, "closed": closedAddress, "damage": damage,
 }
 
 // addresses sets each variable to a free local address.
