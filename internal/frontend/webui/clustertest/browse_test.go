@@ -1,4 +1,4 @@
-package browse_test
+package clustertest
 
 import (
 	"bytes"
