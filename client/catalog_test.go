@@ -8,6 +8,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/store"
 )
@@ -102,6 +103,7 @@ func TestKeyspaceThatDoesNotServeIsReported(t *testing.T) {
 }
 
 func TestLookUpPassesOverANodeThatLagsBehind(t *testing.T) {
+	linktest.Large(t)
 	for _, lagging := range []string{"n1", "n2", "n3"} {
 		t.Run(lagging, func(t *testing.T) {
 			clienttest.Bubble(t, func(t *testing.T) {

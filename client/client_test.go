@@ -198,6 +198,7 @@ func TestUnreachableNodesAreTriedAgainAfterAWait(t *testing.T) {
 
 // An overloaded node names the same time to all clients, and they must not come back together.
 func TestClientsOfAnOverloadedNodeComeBackApart(t *testing.T) {
+	linktest.Large(t)
 	world(t, store.CP, func(t *testing.T, w *cluster) {
 		const after = 100 * time.Millisecond
 		waits := map[time.Duration]bool{}

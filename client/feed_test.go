@@ -62,6 +62,7 @@ func wantEvents(t *testing.T, w *client.Watch, want string) client.Change {
 }
 
 func TestWatchesShareAStreamAndMoveTogether(t *testing.T) {
+	linktest.Large(t)
 	onKeyspaces(t, func(t *testing.T, c *clienttest.Cluster, ks *client.Keyspace) {
 		app := openCounting(t, c)
 		watches := make([]*client.Watch, 300)

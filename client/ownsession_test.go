@@ -404,6 +404,7 @@ func overfill(t *testing.T, c *client.Client) {
 }
 
 func TestSessionThatCannotBeShortenedStopsNoCall(t *testing.T) {
+	linktest.Large(t)
 	for _, at := range []string{"", "n2"} {
 		t.Run("at "+at, func(t *testing.T) {
 			whole(t, 8, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {

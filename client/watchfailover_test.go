@@ -63,6 +63,7 @@ func (w *keyWatch) want(key string, limit time.Duration) {
 }
 
 func TestWatchEndsAndMirrorContinuesAfterACrashLostTheirWrites(t *testing.T) {
+	linktest.Large(t)
 	for _, durability := range []store.Durability{store.Memory, store.OS} {
 		for _, size := range []struct{ nodes, crashes int }{{1, 1}, {3, 1}, {2, 2}} {
 			t.Run(fmt.Sprintf("%v,%+v", durability, size), func(t *testing.T) {

@@ -272,6 +272,7 @@ func BenchmarkStart(b *testing.B) {
 }
 
 func TestRestartAllKeepsTheData(t *testing.T) {
+	linktest.Large(t)
 	for _, killed := range [][]string{nil, {"n2"}, {"n1", "n2", "n3"}} {
 		clienttest.Bubble(t, func(t *testing.T) {
 			c := clienttest.Start(t, clienttest.Config{})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	checker "github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
@@ -63,6 +64,7 @@ func (s sampled) read(t *testing.T, want string) client.StalenessEvent {
 }
 
 func TestSampledStalenessAgreesWithTheHistory(t *testing.T) {
+	linktest.Large(t)
 	inBothModes(t, 0.5, func(t *testing.T, mode store.Mode, s sampled) {
 		s.Slow("*", 40*time.Millisecond)
 		var lines history.Buffer

@@ -46,6 +46,7 @@ func kvctl(t *testing.T, c localcluster.Cluster, want int, words ...string) stri
 }
 
 func TestStatusTellsANodeWithoutAQuorumFromOneThatStarts(t *testing.T) {
+	linktest.Large(t)
 	c := inMemory(t, 3)
 	kvctl(t, c, 0, "net", "isolate", "n3")
 	for state, end := "", time.Now().Add(time.Minute); state != clusterstate.NoQuorum; {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 func TestDashAsAValueIsStoredWithAWarningIfThereIsInput(t *testing.T) {
@@ -35,6 +36,7 @@ func TestDashAsAValueIsStoredWithAWarningIfThereIsInput(t *testing.T) {
 }
 
 func TestFenceOfAnotherKeyspaceIsNoLostLock(t *testing.T) {
+	linktest.Large(t)
 	c := inMemory(t, 1)
 	piped(t, c, 0, "", "keyspace create data --mode cp")
 	piped(t, c, 0, "", "put data/k 1")

@@ -90,6 +90,7 @@ func TestLabRunWritesAPageOfTheRun(t *testing.T) {
 }
 
 func TestExperimentOfTheManualRuns(t *testing.T) {
+	linktest.Large(t)
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "lessons.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -222,6 +223,7 @@ func TestChecksAreShownOnlyIfNeeded(t *testing.T) {
 }
 
 func TestWrongAnswerKeyFailsVerifyAndRun(t *testing.T) {
+	linktest.Large(t)
 	wrong := strings.Replace(staleLesson, "new], answer: old", "{text: new, if: {value: new}}], answer: new", 1)
 	if status, _, stderr := runLabText(t, wrong, "verify"); status != 2 || !strings.Contains(stderr, `the answer key "new" is wrong`) {
 		t.Errorf("verify: status %d\n%s", status, stderr)

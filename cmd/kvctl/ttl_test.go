@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 func TestTTLCommands(t *testing.T) {
@@ -41,6 +43,7 @@ func TestTTLCommands(t *testing.T) {
 }
 
 func TestTTLOfTenYearsSurvivesExportSnapshotAndBackup(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	const ttl = 10 * 365 * 24 * time.Hour
 	c, dir := inMemory(t, 1), t.TempDir()

@@ -127,6 +127,7 @@ func (l *ledger) reunite() (lost int) {
 }
 
 func TestRestartsWhileAMemberIsAway(t *testing.T) {
+	linktest.Large(t)
 	endings := map[string]func(*ledger) (loses bool){
 		"it returns": func(*ledger) bool { return false },
 		"it is removed": func(l *ledger) bool {
@@ -175,6 +176,7 @@ func (l *ledger) remove(dead ...string) {
 }
 
 func TestCountersStayExactThroughRandomRestarts(t *testing.T) {
+	linktest.Large(t)
 	for _, d := range durabilities {
 		for seed := range linktest.Repeats[uint64](20) {
 			t.Run(fmt.Sprint(d, "/", seed), func(t *testing.T) {
@@ -231,6 +233,7 @@ func TestRestartWithoutAWriteNeedsNoClosure(t *testing.T) {
 
 // The work of a call, and the traffic of a restart, must not depend on the number of closed actors.
 func TestClosedActorsCostNothing(t *testing.T) {
+	linktest.Large(t)
 	measure := func(closures int) (allocations float64, sent int) {
 		runLedger(t, store.Fsync, 1, func(l *ledger) {
 			for i := range closures {

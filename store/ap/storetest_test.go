@@ -14,6 +14,9 @@ func TestReplicasKeepTheContract(t *testing.T) {
 			t.Run(policy.String()+" with "+size, func(t *testing.T) { keepsTheContract(t, n, Config{Policy: policy}) })
 		}
 		t.Run(policy.String()+" in memory", func(t *testing.T) {
+			if policy != store.LWW {
+				linktest.Large(t)
+			}
 			keepsTheContract(t, 3, Config{Policy: policy, Durability: store.Memory})
 		})
 	}

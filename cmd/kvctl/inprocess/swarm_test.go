@@ -67,13 +67,16 @@ func (f *textFinder) Write(p []byte) (int, error) {
 
 func TestOperatorWorksAmongFaults(t *testing.T) {
 	linktest.Bulk(t)
-	for _, tt := range []struct{ name, flags, wantProgress string }{
+	for i, tt := range []struct{ name, flags, wantProgress string }{
 		{"members", "-w causal --nemesis partition --events add,remove,alter,crash", "$ kvctl cluster remove"},
 		{"restores", "-w register --nemesis kill --events restore,delete", "$ kvctl keyspace delete"},
 		{"migrations", "-w register --nemesis none --events reshard,convert,read-only,w", "switched=true"},
 		{"losses", "-w register --nemesis none --replicas 1 --events backup,lose-majority", " is lost"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			if i > 0 {
+				linktest.Large(t)
+			}
 			finder := &textFinder{text: tt.wantProgress}
 			flags := tt.flags + " --nodes 3 --time 6s --rate 60 --seed 1 --latency 10ms"
 			if v := judge(t, flags, io.MultiWriter(t.Output(), finder)).Verdict; v != check.Pass {

@@ -86,6 +86,7 @@ func TestClientsThatDoNotReadAreCutOff(t *testing.T) {
 }
 
 func TestClientsThatStopSendingAreCutOff(t *testing.T) {
+	linktest.Large(t)
 	a := start(t, 1)
 	a.serve(cutAbove(4<<20 + 64<<10))
 	const size, begun = 1 << 20, 200 << 10

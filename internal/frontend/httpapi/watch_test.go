@@ -139,6 +139,7 @@ func TestWatchShowsDeletesAndOldChanges(t *testing.T) {
 
 // Watches have a limit of their own, and leave room for requests.
 func TestTooManyWatchesAreRefused(t *testing.T) {
+	linktest.Large(t)
 	a := start(t, 1)
 	for range maxWatches {
 		a.watch("n1", "/keyspaces/orders/watch?key=k")

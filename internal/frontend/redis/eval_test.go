@@ -54,6 +54,7 @@ func TestFailedScriptWritesNothing(t *testing.T) {
 }
 
 func TestScriptOverwritesAKeyWithMoreThanItsMemory(t *testing.T) {
+	linktest.Large(t)
 	const source = `local s = ('x'):rep(2^19) for i = 1, 200 do redis.call('SET', KEYS[1], s) end return #redis.call('GET', KEYS[1])`
 	start(t, 1).connect(t, 0).check([2]string{redistest.Eval(source, "1 a"), ":524288"})
 }

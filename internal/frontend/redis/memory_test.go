@@ -94,6 +94,7 @@ func TestClientThatDoesNotReadTakesLimitedMemory(t *testing.T) {
 }
 
 func TestStalledClientIsClosedForAnother(t *testing.T) {
+	linktest.Large(t)
 	for name, stall := range map[string]func(*client){
 		"it does not read": func(c *client) {
 			c.Send("GET a\r\n")

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -49,6 +50,7 @@ func TestLongestKeyIsScannedPast(t *testing.T) {
 
 // A replica keeps a limited number of views for scans, and drops the oldest.
 func TestScanLeavesTheViewsOfOthers(t *testing.T) {
+	linktest.Large(t)
 	const keys = 150
 	c := start(t, 1)
 	for _, name := range []string{"orders", "carts"} {

@@ -168,7 +168,7 @@ func TestSmallNodeTakesOnlyWhatFits(t *testing.T) {
 }
 
 func TestCopiesOfGrowingGroupsAreCalledOff(t *testing.T) {
-	linktest.Large(t)
+	linktest.Long(t)
 	forEachCopy(t, 3, func(t *testing.T, d *diskTest) {
 		d.addSmall(smallDisk)
 		d.await("a copy begins", func() bool { return d.held() > 0 })
@@ -212,6 +212,7 @@ func TestNodeStartsOnADiskThatIsFullOfCopies(t *testing.T) {
 }
 
 func TestRemovalWaitsForSpace(t *testing.T) {
+	linktest.Large(t)
 	for _, mode := range []string{"cp", "ap"} {
 		t.Run(mode, func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {

@@ -96,6 +96,7 @@ func TestLossInTheFloorStopsNoOtherHolderOfAMark(t *testing.T) {
 
 // The feed depends on writes to the cache, of which n1 loses some, and others are at n3 alone.
 func TestLossAndADeadNodeStopNoNewSession(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := memoryOf(t, localcluster.MemoryConfig{Nodes: 3, Timing: calm})
 		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "cache", Mode: "ap", Durability: "memory", Groups: 40, Replicas: 1})

@@ -140,6 +140,7 @@ func steadyPuts(t *testing.T, c *client.Client, n int, every time.Duration) (gap
 }
 
 func TestStopOfADistantLeaderPausesWritesBriefly(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		z := newZoned(t, 3, equalTrips, client.KeyspaceConfig{})
 		apps := []*client.Client{z.app("a"), z.app("b"), z.app("c")}
@@ -166,6 +167,7 @@ func TestStopOfADistantLeaderPausesWritesBriefly(t *testing.T) {
 }
 
 func TestOneCampaignReplacesADistantLeader(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		z, elections, repeated := newZoned(t, 3, unequalTrips, client.KeyspaceConfig{}), linktest.Repeats(100), 0
 		c := z.app("a")

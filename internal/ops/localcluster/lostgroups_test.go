@@ -110,6 +110,7 @@ func TestLostGroupIsRecoveredFromABackupAndOthersKeepTheirWrites(t *testing.T) {
 }
 
 func TestLostGroupIsRecoveredFromABackupWithAnotherNumberOfGroups(t *testing.T) {
+	linktest.Large(t)
 	eachThinSite(t, func(g *thinSite) {
 		source := newSite(g.t)
 		source.must(source.operator.CreateKeyspace(source.ctx(), client.KeyspaceConfig{Name: "stock", Mode: g.k.Mode, Groups: 2}))

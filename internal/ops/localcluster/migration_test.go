@@ -92,6 +92,7 @@ func (s *site) contentsAt(node string) map[string]client.Item {
 }
 
 func TestMigrationsKeepEveryWrite(t *testing.T) {
+	linktest.Large(t)
 	for _, latency := range []time.Duration{time.Millisecond, 40 * time.Millisecond} {
 		t.Run(latency.String(), func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
@@ -139,6 +140,7 @@ func TestMigrationsKeepEveryWrite(t *testing.T) {
 
 // A second keyspace gets the same writes, and is not resharded.
 func TestReshardingKeepsEachKindOfValue(t *testing.T) {
+	linktest.Large(t)
 	for name, cfg := range map[string]client.KeyspaceConfig{
 		"cp": {Mode: store.CP}, "lww in memory": {Mode: store.AP, Durability: store.Memory}, "siblings": {Mode: store.AP, Policy: store.Siblings},
 		"counter": {Mode: store.AP, Policy: store.Counter}, "set": {Mode: store.AP, Policy: store.Set}, "map": {Mode: store.AP, Policy: store.Map},

@@ -38,6 +38,7 @@ func p99OfArrivals(t *testing.T, n int, call func(i int) error) time.Duration {
 
 // The nodes are distant from each other, and the client is near all of them.
 func TestOverlappingCallsTakeTheLeastRoundTrips(t *testing.T) {
+	linktest.Large(t)
 	for _, tt := range []struct {
 		groups uint32
 		trip   time.Duration

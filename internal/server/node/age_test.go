@@ -240,7 +240,7 @@ func (c *agingCluster) measureCosts() map[string]uint64 {
 }
 
 func TestCostDoesNotGrowWithAge(t *testing.T) {
-	linktest.Large(t)
+	linktest.Long(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newAgingCluster(t, 1, store.LWW, store.Siblings, store.Counter, store.Set, store.Map)
 		c.at("n1", func(cl *client.Client) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/frontend/httpapi/httpapitest"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/internal/server/node/pagetest"
@@ -128,6 +129,7 @@ func TestAPIDoesOnlyWhatItsUserMay(t *testing.T) {
 
 // A watch ends when its token is revoked, and when its user may not read the keys any more.
 func TestAPIWatchesEndWithTheirRights(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	p := pagetest.Start(t)
 	ctx, root := t.Context(), p.As("root", false)

@@ -155,6 +155,7 @@ func openSecure(t *testing.T, ca string, cfg node.Config) *node.Node {
 
 // A node with certificates that accepts nodes without TLS joins a cluster of them.
 func TestNodeWithCertificatesJoinsPlainCluster(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	cfg := node.Config{Node: "n1", Data: "/n1", Timing: node.Classroom, Network: node.Network{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"}}
 	cfg.Storage.FS = vfs.NewMem()

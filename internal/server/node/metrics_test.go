@@ -225,6 +225,7 @@ func TestMetricNamesALostGroup(t *testing.T) {
 
 // A leader that is cut off is missed by the others, for so long.
 func TestMetricsMeasureTheTimeWithoutALeader(t *testing.T) {
+	linktest.Large(t)
 	network, nodes := trio(t)
 	leader := ""
 	for leader == "" { // a node may be ready before it knows the leader

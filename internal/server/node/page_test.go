@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
@@ -38,6 +39,7 @@ func event(t *testing.T, events *bufio.Reader, texts ...string) string {
 }
 
 func TestPageDoesOnlyWhatItsUserMay(t *testing.T) {
+	linktest.Large(t)
 	p := pagetest.Start(t)
 	ctx, root := t.Context(), p.As("root", false)
 	do := func(_ any, err error) {

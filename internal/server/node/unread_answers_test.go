@@ -229,6 +229,7 @@ func TestStalledConnectionsAreClosedForOthers(t *testing.T) {
 
 // gRPC keeps an answer after its handler has returned.
 func TestUnreadCallsAndWatchesCountUntilTheyEnd(t *testing.T) {
+	linktest.Large(t)
 	c, orders := startLarge(t, smallBudget)
 	cc := c.dial("alice", "n1")
 	for method, request := range map[string]any{

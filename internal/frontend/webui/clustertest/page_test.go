@@ -59,6 +59,7 @@ func TestOtherOriginsAndHostsAreRefused(t *testing.T) {
 }
 
 func TestBadRequestsSayWhatIsWrong(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	w := webuitest.Demo(t)
 	for _, c := range []struct {
@@ -111,6 +112,7 @@ func TestBadRequestsSayWhatIsWrong(t *testing.T) {
 }
 
 func TestEventsGoOnWhereABrowserLeftThem(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	w := webuitest.Demo(t)
 	next, leave := w.Stream(t, "")
