@@ -4,19 +4,20 @@ GO   ?= go
 LINT := $(GO) tool -modfile=tools/go.mod golangci-lint
 BUF  := $(GO) tool -modfile=tools/go.mod buf
 
-.PHONY: help build dist site test integration quick check soak format generate generated lint tidy
+.PHONY: help build dist site test integration quick check soak soak-parts format generate generated lint tidy
 
 help: ## the targets
-	@grep -E '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | expand -t 13
+	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | expand -t 13
 
+# build and test set no compiler flags, so they share the build cache with plain go commands.
 build: ## both programs, in bin/
-	CGO_ENABLED=0 $(GO) build -o bin/ ./cmd/...
+	$(GO) build -o bin/ ./cmd/...
 
 dist: ## the archives and packages of a release for every system, in dist/
 	$(GO) -C tools run ./dist
 
 test: ## the first tier of tests: those that need nothing but Go
-	$(GO) test ./...
+	$(GO) test -vet=off ./...
 
 # The cache of go test does not see changes of files outside a module, such as docs/ and web/src.
 integration: ## both tiers: also the large tests, and those with processes, a browser and other programs
@@ -33,8 +34,11 @@ quick: format ## format, vet, and the tests of what changed since HEAD
 check: generated ## all that must hold before a push
 	.ci/run
 
-soak: ## the long checks: long tests, planted bugs, fuzzing, exact repetition, the site, the release, the benchmark
-	.ci/soak
+soak: ## the long checks; PART="NAME…" runs only these parts
+	.ci/soak $(PART)
+
+soak-parts: ## the parts of the soak
+	@.ci/soak --list
 
 format: ## fail if a file is not formatted
 	@unformatted=$$(gofmt -l .); if [ -n "$$unformatted" ]; then echo "gofmt -w $$unformatted"; exit 1; fi

@@ -4,6 +4,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 out=$(mktemp -d)
+touch "$out/results"
 job="" # the process group of the steps that run in the background
 trap '[ -z "$job" ] || kill -- "-$job" 2>/dev/null; rm -rf "$out"' EXIT
 
@@ -26,7 +27,12 @@ both_tiers=(./tests/... ./...) # the slowest packages start first
 # in_workspace COMMAND… runs a command that may name packages of both tiers.
 in_workspace() { GOWORK=$workspace "$@"; }
 
-# The race detector checks these packages on every push, and the others in .ci/soak.
+# With fewer garbage collections, the compiler takes a fifth less time. Tests keep the default.
+compiler_gc=400
+
+build() { GOGC=$compiler_gc go build ./...; }
+
+# The race detector checks the first tier of these packages on every push, and the rest in .ci/soak.
 race_packages=(./store/... ./client/... ./membership ./internal/server/{node/internal/...,rpc} ./internal/feed ./internal/protocol/multiplex ./internal/security/auth)
 
 # step NAME COMMAND… runs a command, and records its result and its time.
@@ -56,7 +62,7 @@ start_background() {
 
 # finish waits for the background, prints the summary, and exits with 1 if a step has failed.
 finish() {
-	step "wait for the background" wait "$job"
+	[ -z "$job" ] || step "wait for the background" wait "$job"
 	job=""
 	if [ -e "$out/failures" ]; then
 		echo "what failed:"
@@ -77,7 +83,7 @@ finish() {
 # of failed tests for finish. The tests themselves are outside the workspace, because they build other modules.
 run_tests() {
 	local log=$out/test.log status
-	in_workspace go test -exec 'env GOWORK=off' -v -count=1 -vet=off -timeout 40m "$@" 2>&1 |
+	GOGC=$compiler_gc in_workspace go test -exec 'env -u GOGC GOWORK=off' -v -count=1 -vet=off -timeout 40m "$@" 2>&1 |
 		tee "$log" | grep -a --line-buffered -E '^(ok|FAIL|panic:)[[:space:]]'
 	status=${PIPESTATUS[0]}
 	[ "$status" -eq 0 ] || { hung_tests "$log"; failures "$log"; } >>"$out/failures"

@@ -15,10 +15,28 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  checks:
-    name: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'soak' || 'ci' }}
+  # A push or a pull request has one job, ci. The other events have a job for each part of the soak.
+  plan:
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    outputs:
+      parts: ${{ steps.soak.outputs.parts || '["ci"]' }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: soak
+        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+        run: echo "parts=$(.ci/soak --list | cut -d' ' -f1 | jq -Rcn '[inputs]')" >>"$GITHUB_OUTPUT"
+
+  checks:
+    name: ${{ matrix.part }}
+    needs: plan
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.plan.outputs.parts) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
     # The scripts install Debian's packages, and some tests create network namespaces as root.
     container:
       image: golang:1.26-bookworm
@@ -38,8 +56,8 @@ jobs:
           key: ${{ runner.os }}-${{ hashFiles('**/go.sum') }}
           restore-keys: ${{ runner.os }}-
       - name: Checks of every push
-        if: github.event_name == 'push' || github.event_name == 'pull_request'
+        if: matrix.part == 'ci'
         run: .ci/run
       - name: Long checks
-        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        run: make soak
+        if: matrix.part != 'ci'
+        run: make soak PART=${{ matrix.part }}
