@@ -18,11 +18,32 @@ import (
 
 // The functions before the tests are code of docs/go-client.md.
 
+// Pay charges a user for an order. It is idempotent: a second call returns false and charges nothing.
+func Pay(ctx context.Context, accounts *client.Keyspace, user, order string, price int64) (bool, error) {
+	balance, receipt := "{"+user+"}/balance", "{"+user+"}/orders/"+order
+	result, err := accounts.Txn(ctx, store.Txn{
+		If:   []store.Compare{client.Absent(receipt)},
+		Then: []store.Step{client.IncrementStep(balance, -price), client.PutStep(receipt, []byte("paid"))},
+	})
+	return result.Held, err
+}
+
+// Orders returns the keys of a user's orders.
+func Orders(ctx context.Context, accounts *client.Keyspace, user string) (keys []string, err error) {
+	for item, err := range accounts.Scan(ctx, store.Query{Prefix: "{" + user + "}/orders/"}) {
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, item.Key)
+	}
+	return keys, nil
+}
+
 type Product struct{ Stock int }
 
 var ErrSoldOut = errors.New("sold out")
 
-// Take removes one piece from the stock.
+// Take removes one item from stock.
 func Take(ctx context.Context, stock *client.Keyspace, name string) error {
 	products := client.Typed[Product]{Keyspace: stock}
 	_, err := products.Update(ctx, name, func(old client.TypedItem[Product]) (Product, error) {
@@ -47,7 +68,7 @@ func AddLine(ctx context.Context, lists *client.Keyspace, key, line string) erro
 	return err
 }
 
-// Follow calls handle with each change of the keys with a prefix, until ctx ends.
+// Follow calls handle for each change under prefix until ctx is done.
 func Follow(ctx context.Context, ks *client.Keyspace, prefix string, handle func(store.Event)) error {
 	w, err := ks.Watch(ctx, store.WatchQuery{Prefix: prefix})
 	if err != nil {
@@ -57,7 +78,7 @@ func Follow(ctx context.Context, ks *client.Keyspace, prefix string, handle func
 	for {
 		change, err := w.Next(ctx)
 		if errors.Is(err, store.Unavailable) {
-			continue // no node serves the watch now; it keeps trying
+			continue // the watch reconnects automatically
 		}
 		if err != nil {
 			return err
@@ -68,8 +89,7 @@ func Follow(ctx context.Context, ks *client.Keyspace, prefix string, handle func
 	}
 }
 
-// Flags returns a function that tells whether a feature is on, without a request. During an outage it
-// keeps the last answer. It also returns an error once the flags are no longer followed.
+// Flags returns a local lookup of feature flags. The lookup also returns an error once the mirror stops.
 func Flags(ctx context.Context, config *client.Keyspace) (func(name string) (bool, error), error) {
 	flags, err := config.Mirror(ctx, client.MirrorConfig{Prefix: "flags/"})
 	if err != nil {
@@ -80,13 +100,13 @@ func Flags(ctx context.Context, config *client.Keyspace) (func(name string) (boo
 	}, nil
 }
 
-// Allow reports whether a user has made at most 100 calls in the minute since the first of them.
+// Allow reports whether a user is within the limit of 100 calls per minute.
 func Allow(ctx context.Context, limits *client.Keyspace, user string) (bool, error) {
 	calls, _, err := limits.Increment(ctx, user, 1, client.WithTTL(time.Minute), client.KeepTTL())
 	return err == nil && calls <= 100, err
 }
 
-// Register keeps a key until ctx ends or the process dies. The channel is closed if it may be gone.
+// Register keeps a key alive until ctx is done or the process exits.
 func Register(ctx context.Context, ks *client.Keyspace, key, addr string) (lost <-chan struct{}, err error) {
 	lease, err := ks.Grant(ctx, key, 10*time.Second)
 	if err != nil {
@@ -98,13 +118,13 @@ func Register(ctx context.Context, ks *client.Keyspace, key, addr string) (lost 
 	return lease.AutoRenew(ctx)
 }
 
-// Schedule waits until this process leads, and then works until it no longer does.
+// Schedule waits to be elected, and then works until it loses leadership.
 func Schedule(ctx context.Context, ks *client.Keyspace, addr string) error {
 	lead, err := ks.Campaign(ctx, "scheduler", []byte(addr), 10*time.Second)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = lead.Resign(context.WithoutCancel(ctx)) }() // if that fails, the lease ends
+	defer func() { _ = lead.Resign(context.WithoutCancel(ctx)) }() // if that fails, the lease expires
 	for {
 		if _, err := ks.Put(ctx, "{scheduler}/last-run", []byte(addr), client.Fenced(lead.Fence())); err != nil {
 			return err
@@ -134,6 +154,21 @@ func wantValue(t *testing.T, ks *client.Keyspace, key, want string) {
 	if got := string(bytes.Join(item.Values, []byte("|"))); err != nil || got != want {
 		t.Errorf("%s has %q, %v; want %q", key, got, err, want)
 	}
+}
+
+func TestGuidePaysEachOrderOnce(t *testing.T) {
+	onCP(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		for i, order := range []string{"b", "a", "b"} {
+			if paid, err := Pay(t.Context(), ks, "ada", order, 30); err != nil || paid != (i < 2) {
+				t.Errorf("payment %d returned %v, %v", i+1, paid, err)
+			}
+		}
+		wantValue(t, ks, "{ada}/balance", "-60")
+		keys, err := Orders(t.Context(), ks, "ada")
+		if err != nil || !slices.Equal(keys, []string{"{ada}/orders/a", "{ada}/orders/b"}) {
+			t.Errorf("the orders are %q, %v", keys, err)
+		}
+	})
 }
 
 func TestGuideTakesTheLastPieceOnce(t *testing.T) {

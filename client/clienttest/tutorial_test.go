@@ -16,21 +16,21 @@ import (
 
 // Shop is an application that embeds the client.
 type Shop struct {
-	stock *client.Keyspace // cp: what is sold is sold once
-	carts *client.Keyspace // ap: a cart is always there
+	stock *client.Keyspace // cp: consistent
+	carts *client.Keyspace // ap: available
 }
 
 func NewShop(c *client.Client) *Shop {
 	return &Shop{stock: c.Keyspace("stock"), carts: c.Keyspace("carts")}
 }
 
-// Add puts something into a cart.
+// Add adds an item to a cart.
 func (s *Shop) Add(ctx context.Context, user, what string) error {
 	_, err := s.carts.Add(ctx, user, what)
 	return err
 }
 
-// Cart is what is in a cart.
+// Cart lists the items in a cart.
 func (s *Shop) Cart(ctx context.Context, user string) ([]string, error) {
 	item, err := s.carts.Get(ctx, user)
 	var things []string
@@ -42,7 +42,7 @@ func (s *Shop) Cart(ctx context.Context, user string) ([]string, error) {
 
 var ErrTaken = errors.New("already sold")
 
-// Buy takes the one piece there is.
+// Buy purchases a unique item.
 func (s *Shop) Buy(ctx context.Context, user, what string) error {
 	_, err := s.stock.CompareAndSwap(ctx, what, []byte("in stock"), []byte("sold to "+user))
 	switch {
@@ -68,7 +68,7 @@ func (s *Shop) settle(ctx context.Context, user, what string, unknown error) err
 	return ErrTaken
 }
 
-// open makes the keyspaces and returns a shop on either side of a cluster.
+// open starts a cluster and returns shops at n1 and n2.
 func open(t *testing.T) (c *clienttest.Cluster, here, there *Shop) {
 	c = clienttest.Start(t, clienttest.Config{Nodes: 3})
 	stock := c.Create(clienttest.Keyspace{Name: "stock", Mode: store.CP})
@@ -102,15 +102,15 @@ func TestTeapotIsSoldOnce(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		if err := there.Buy(ctx, "bob", "teapot"); err != nil {
-			t.Errorf("on the side of two: %v", err)
+			t.Errorf("in the majority: %v", err)
 		}
 		if err := here.Buy(t.Context(), "ann", "teapot"); err == nil || errors.Is(err, ErrTaken) {
-			t.Errorf("a side that cannot know says %v", err)
+			t.Errorf("in the minority: %v", err)
 		}
 		c.Heal()
 		c.Settle()
 		if err := here.Buy(t.Context(), "ann", "teapot"); !errors.Is(err, ErrTaken) {
-			t.Errorf("after it: %v", err)
+			t.Errorf("after healing: %v", err)
 		}
 	})
 }

@@ -15,7 +15,8 @@ import (
 // TestDocsRun runs the console blocks of the README and of docs, page by page. Each line "$ kvctl
 // …" must end with status 0, or with the status in its comment ("# exit 4"). A block may also compare
 // files with cmp, call curl and redis-cli, and wait for a command that ends with "&" ("$ wait  # prints no WORD").
-// The lines after a command, if there are any, must match its output: see outputMatches.
+// The lines after a command, if there are any, must match its output: see outputMatches. After the comment
+// "# in any order", both are sorted first.
 func TestDocsRun(t *testing.T) {
 	linktest.Long(t)
 	dir := t.TempDir()
@@ -67,8 +68,12 @@ func consoleScript(t *testing.T, page, text string) (script []string) {
 				t.Fatalf("%s: a console block has %q, which is not a kvctl command", page, command)
 			}
 			script = append(script, steps...)
+			compare := "printed ordered"
+			if strings.HasSuffix(command, "# in any order") {
+				compare = "printed sorted"
+			}
 			if lines := outputLines(shown); len(lines) > 0 {
-				script = append(script, execCondition.FindString(steps[0])+"printed"+scriptArguments(lines))
+				script = append(script, execCondition.FindString(steps[0])+compare+scriptArguments(lines))
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -16,13 +17,19 @@ import (
 // ellipsis stands for output that a page omits.
 const ellipsis = "…"
 
-// printed checks the output of the previous command. Each argument is a line that the page shows.
-func printed(ts *testscript.TestScript, neg bool, shown []string) {
-	if neg || len(shown) == 0 {
-		ts.Fatalf("usage: printed LINE…")
+// printed checks the output of the previous command. Each argument after the first is a line that the page shows.
+func printed(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) < 2 {
+		ts.Fatalf("usage: printed ordered|sorted LINE…")
 	}
 	stdout, stderr := ts.ReadFile("stdout"), ts.ReadFile("stderr")
-	if !outputMatches(shown, outputLines(stdout), outputLines(stderr)) {
+	shown, outLines, errLines := args[1:], outputLines(stdout), outputLines(stderr)
+	if args[0] == "sorted" {
+		slices.Sort(shown)
+		slices.Sort(outLines)
+		slices.Sort(errLines)
+	}
+	if !outputMatches(shown, outLines, errLines) {
 		ts.Fatalf("the page shows:\n%s\nthe command printed:\n%s%s", strings.Join(shown, "\n"), stdout, stderr)
 	}
 }

@@ -23,22 +23,22 @@ const (
 // with an optional unit. names has the constants that these must equal, which the package in dir declares.
 var statedLimits = map[string][]struct{ text, dir, names string }{
 	"README.md": {
-		{"Values have up to #, keys #,", "store", "MaxValue MaxKey"},
-		{"a keyspace up to # groups", catalogDir, "maxGroups"},
+		{"Values are limited to #, keys to #,", "store", "MaxValue MaxKey"},
+		{"a keyspace to # groups", catalogDir, "maxGroups"},
 	},
 	"docs/concepts.md": {
 		{"split into up to # **groups**", catalogDir, "maxGroups"},
 		{"a session has used more than # groups", tokenDir, "largeGroups"},
 		{"Members and fields are UTF-8 with at most #.", "store", "MaxField"},
 		{"| `lww` | # concurrent values", apStateDir, "maxSiblings"},
-		{"| `siblings` | # concurrent values, of # together", apStateDir, "maxSiblings maxSiblingBytes"},
-		{"| # members or fields, of # with their values", "store", "MaxFields MaxValue"},
+		{"| `siblings` | # concurrent values, # in total", apStateDir, "maxSiblings maxSiblingBytes"},
+		{"| # members or fields, # in total", "store", "MaxFields MaxValue"},
 	},
 	"docs/go-client.md": {
 		{"has deleted more than # keys, or # of keys", cpStateDir, "maxEvents maxEventBytes"},
-		{"up to # reads or writes at the same time", "client", "MaxBatch"},
+		{"up to # reads or writes concurrently", "client", "MaxBatch"},
 		{"a token has at most # characters", tokenDir, "MaxString"},
-		{"`LastSeen` keeps # answers and #.", "client", "maxSeen maxSeenBytes"},
+		{"`LastSeen` caches # responses, up to #.", "client", "maxSeen maxSeenBytes"},
 	},
 	"docs/lessons.md": {
 		{"the last # entries of its log", "internal/observe/inside", "MaxEntries"},
@@ -69,8 +69,8 @@ var statedLimits = map[string][]struct{ text, dir, names string }{
 	},
 	"docs/kvctl.md": {
 		{"up to # keys of one keyspace", "client", "MaxBatch"},
-		{"At most # statements of each kind and #.", "store", "MaxTxnSteps MaxRequest"},
-		{"The node keeps # views of a group", "internal/engine", "MaxPins"},
+		{"The limit is # statements of each kind and #.", "store", "MaxTxnSteps MaxRequest"},
+		{"keeps # snapshots per group", "internal/engine", "MaxPins"},
 	},
 	"docs/running.md": {
 		{"**The default** is #.", "internal/server/nodeflags", "maxDefaultMemory"},

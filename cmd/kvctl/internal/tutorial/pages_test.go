@@ -77,7 +77,7 @@ func lessonHead(t *testing.T, name string, data []byte) string {
 	head := fmt.Sprintf("# %s\n\n%s\n\n%s\n\nIts reads use these levels:\n\n",
 		e.Title, wrapped(e.Description), wrapped(about+" "+e.Reach))
 	for _, level := range levelsIn(e.Needs, data) {
-		head += fmt.Sprintf("- [`%s`](../concepts.md#levels-of-reads) costs %s.\n", level, levelTexts[level].Cost)
+		head += fmt.Sprintf("- [`%s`](../concepts.md#consistency-levels) costs %s.\n", level, levelTexts[level].Cost)
 	}
 	return head
 }
