@@ -60,6 +60,7 @@ import (
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -144,7 +145,7 @@ func checkSeeds(ctx context.Context, seeds []string) error {
 			port, err = net.DefaultResolver.LookupPort(ctx, "tcp", service)
 		}
 		if err != nil || port == 0 {
-			return invalid(fmt.Sprintf("the seed %.80q is not HOST:PORT", seed), "client.Config.Seeds with addresses such as 10.0.0.1:7400")
+			return invalid(fmt.Sprintf("the seed %.80q is not HOST:PORT", seed), hint.SeedFormat.For(hint.Go))
 		}
 	}
 	return nil
@@ -158,7 +159,7 @@ func (c Config) validate() error {
 		return invalid("the client has Certs and TLS", "one of them")
 	case c.Token != "" && c.Certs == "" && c.TLS == nil:
 		return invalid("a token must not be sent without encryption",
-			"client.Config.Certs with a directory that has the cluster's ca.crt")
+			hint.NeedsCA.For(hint.Go))
 	case c.Token != "" && c.TLS != nil && len(c.TLS.Certificates) > 0:
 		return invalid("the client has a certificate and a token", "one of them")
 	case c.Timeout < 0 || c.Attempts < 0:

@@ -31,7 +31,7 @@ func (c *Client) forCaller(ctx context.Context, err error) error {
 		return nil
 	}
 	e := storeerr.Copy(err)
-	e.Try = hint.ForGo(e.Try)
+	e.Try = hint.Translate(e.Try, hint.Go)
 	var ending *store.Error
 	switch {
 	case c.tasks.Closed() && (e.Retryable() || e.Code == store.SessionExpired), // Close ends the sessions of writes

@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -72,7 +73,7 @@ func taken(name string, err error) error {
 	if err != nil {
 		return err
 	}
-	return &store.Error{Code: store.Conflict, Msg: fmt.Sprintf("the lock %.60q is held", name), Try: "Lock, which waits for it"}
+	return &store.Error{Code: store.Conflict, Msg: fmt.Sprintf("the lock %.60q is held", name), Try: hint.LockHeld.For(hint.Go)}
 }
 
 // asCall sets the operation of an error to the call that the application has made.

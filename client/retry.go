@@ -8,6 +8,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -217,6 +218,6 @@ func asUnavailable(e *store.Error) *store.Error {
 	return &store.Error{
 		Code: store.Unavailable, Op: e.Op, Keyspace: e.Keyspace, Group: e.Group, Node: e.Node,
 		Msg: "no leader was found in time", Cause: errors.New(e.Error()),
-		Try: "the majority side of a cut (client.Config.At), or a later deadline or a longer client.WithTimeout",
+		Try: hint.NoLeaderReached.For(hint.Go),
 	}
 }

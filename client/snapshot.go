@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -299,12 +300,12 @@ func (p *restoring) send(stream grpc.ClientStreamingClient[kvpb.SnapshotChunk, k
 
 // checkSnapshot refuses a snapshot of something else before the first group is touched.
 func checkSnapshot(file Snapshot, ks shard.Keyspace, cluster string, anywhere bool) error {
-	const try = "client.FromAnywhere, if that is what you mean"
+	try := hint.ForeignSnapshot.For(hint.Go)
 	switch groups := len(file.Groups); {
 	case groups != int(ks.Groups):
 		return invalid(
 			fmt.Sprintf("the number of groups is %d in the snapshot and %d in keyspace %s: in which group a key is depends on it", groups, ks.Groups, ks.Name),
-			fmt.Sprintf("Client.CreateKeyspace with the Name NAME, the Mode store.CP and Groups %d, and that keyspace", groups))
+			hint.SnapshotGroups.For(hint.Go, groups))
 	case anywhere:
 		return nil
 	case file.Cluster != cluster:
@@ -321,7 +322,7 @@ func withoutKeyspace(file Snapshot, err error) error {
 		return err
 	}
 	e := storeerr.Copy(err)
-	e.Try = fmt.Sprintf("Client.CreateKeyspace with the Name %s, the Mode store.CP and Groups %d, and then the same", e.Keyspace, len(file.Groups))
+	e.Try = hint.SnapshotKeyspace.For(hint.Go, e.Keyspace, len(file.Groups))
 	return e
 }
 

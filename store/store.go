@@ -25,7 +25,7 @@ func ParseMode(name string) (Mode, error) {
 	if m, ok := modeNames.parse(name); ok {
 		return m, nil
 	}
-	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("mode %q is not known", name), Try: "the mode cp, where a minority refuses, or the mode ap, where every side takes writes"}
+	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("mode %q is not known", name), Try: "the mode cp, where a minority rejects writes, or the mode ap, where every node accepts them"}
 }
 
 // CatalogKeyspace is the ID of the system keyspace that holds nodes, keyspaces and placements. All

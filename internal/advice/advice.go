@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -56,7 +55,7 @@ func Of(err error) []Step {
 		return nil
 	}
 	var a Advice
-	if json.Unmarshal([]byte(e.Advice), &a) != nil || !strings.Contains(hint.ForKvctl(e.Try), a.Text) {
+	if json.Unmarshal([]byte(e.Advice), &a) != nil || !strings.Contains(e.Try, a.Text) {
 		return nil
 	}
 	return a.Steps

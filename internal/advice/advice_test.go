@@ -31,7 +31,7 @@ func TestFormatBuildsTextAndStepsTogether(t *testing.T) {
 func TestErrorKeepsItsSteps(t *testing.T) {
 	e := replace().On(&store.Error{Code: store.Invalid})
 	translated := *e
-	translated.Try = hint.ForGo(e.Try)
+	translated.Try = hint.Translate(e.Try, hint.Go)
 	for name, err := range map[string]error{
 		"wrapped":          errors.Join(fmt.Errorf("n1: %w", e.WithCall("remove", "", store.GroupID{}, "n2"))),
 		"after an RPC":     protocol.FromStatus(protocol.Status(e)),

@@ -19,8 +19,8 @@ import (
 )
 
 // Served returns err as a node reports it to its callers. Canceled becomes Unavailable, because it is
-// the node's own client that has ended, and another node may serve the call. The hint is in the terms
-// of kvctl. nil stays nil.
+// the node's own client that has ended, and another node may serve the call. The hint has the text
+// that all releases know. nil stays nil.
 func Served(err error) *store.Error {
 	if err == nil {
 		return nil
@@ -29,7 +29,7 @@ func Served(err error) *store.Error {
 	if e.Code == store.Canceled {
 		e.Code = store.Unavailable
 	}
-	e.Try = hint.ForKvctl(e.Try)
+	e.Try = hint.Translate(e.Try, hint.Wire)
 	return e
 }
 

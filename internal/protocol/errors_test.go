@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -25,8 +26,8 @@ func TestEndOfANodesOwnClientArrivesAsUnavailable(t *testing.T) {
 	}
 }
 
-func TestHintsTravelInTheTermsOfKvctl(t *testing.T) {
-	if got := protocol.ToError(&store.Error{Code: store.TooStale, Try: "client.At(client.Eventual)"}).GetTry(); got != "--level eventual" {
+func TestHintsTravelAsReleased(t *testing.T) {
+	if got := protocol.ToError(&store.Error{Code: store.TooStale, Try: hint.NoStrongReads.For(hint.Go)}).GetTry(); got != "--level causal, or a cp keyspace" {
 		t.Errorf("try %q", got)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -130,7 +131,7 @@ func (r *Replica) needs(q store.Query) (codec.Need, error) {
 		if q.Scan() {
 			return codec.Need{}, &store.Error{
 				Code: store.LevelUnsupported, Msg: "an ap keyspace is not scanned at level quorum: replicas at different vectors have no page in common",
-				Try: "a get, or a scan with --level bounded:2s or causal",
+				Try: hint.NoQuorumScans.Try(),
 			}
 		}
 		fallthrough
@@ -142,7 +143,7 @@ func (r *Replica) needs(q store.Query) (codec.Need, error) {
 	case store.Strong:
 		return codec.Need{}, &store.Error{
 			Code: store.LevelUnsupported, Msg: "an ap keyspace has no strong reads: every side of a cut takes writes",
-			Try: "--level causal, or a cp keyspace",
+			Try: hint.NoStrongReads.Try(),
 		}
 	}
 	return codec.Need{}, &store.Error{Code: store.Invalid, Msg: q.Level.String() + " is not known", Try: "eventual, bounded, monotonic, read-your-writes, causal or quorum"}
@@ -244,7 +245,7 @@ func (r *Replica) tooStale(ctx context.Context, began time.Time, bound time.Dura
 	}
 	e := &store.Error{
 		Code: store.TooStale, Cause: context.Cause(ctx),
-		Try: "a larger bound, or --level causal; while a member is away, no replica can prove more",
+		Try: hint.StaleAP.Try(),
 	}
 	peer, age, ok := r.tracker.Fresh.Oldest(began, vector)
 	if ok {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -53,11 +54,11 @@ const mostNamed = 4 // dots in a message
 func (r *Replica) lost(op string, lost []causal.Dot) *store.Error {
 	return r.fault(store.WritesLost, op,
 		fmt.Sprintf("writes that the session has seen are lost: no member has them (up to %s)", lost[:min(mostNamed, len(lost))]),
-		"to drop the token, or the --session file, and to read again what it was about")
+		hint.SessionWritesLost.Try())
 }
 
 func (r *Replica) unreachable(ctx context.Context, op string, v *state.View, n codec.Need) *store.Error {
-	const elsewhere = "again when that node is reachable, a new session, or --level eventual if older is acceptable"
+	elsewhere := hint.SessionWritesMissing.Try()
 	var e *store.Error
 	switch {
 	case v == nil:

@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -231,19 +232,19 @@ func suits(p store.Policy, c store.Command) error {
 	}
 	switch {
 	case c.Op == store.Increment && p != store.Counter:
-		return unsupported("a keyspace with the policy "+p.String()+" has no increments", "a keyspace with --conflict counter, or a cp keyspace")
+		return unsupported("a keyspace with the policy "+p.String()+" has no increments", hint.NeedsCounter.Try())
 	case c.Op == store.Put && p == store.Counter:
 		return unsupported("a counter is not put: a put would undo increments that nobody has seen", "an increment, also a negative one; or a delete, then an increment")
 	case c.Field != "" && !p.Fields():
-		return unsupported("a keyspace with the policy "+p.String()+" has no members or fields", "a keyspace with --conflict set or --conflict map")
+		return unsupported("a keyspace with the policy "+p.String()+" has no members or fields", hint.NeedsSetOrMap.Try())
 	case c.Op == store.Put && c.Field == "" && p == store.Set:
-		return unsupported("a set has no value of its own", "kvctl set add: put a member")
+		return unsupported("a set has no value of its own", hint.AddMember.Try())
 	case c.Op == store.Put && c.Field == "" && p == store.Map:
-		return unsupported("a map has no value of its own", "kvctl map put: put a field")
+		return unsupported("a map has no value of its own", hint.PutField.Try())
 	case c.Blind && (p.Fields() || p == store.Counter):
 		return unsupported("a keyspace with the policy "+p.String()+" has no blind writes: nothing in it is overwritten unseen", "the write without it")
 	case p == store.Set && len(c.Value) > 0:
-		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("a member of a set has no value, and %d bytes are given", len(c.Value)), Try: "a keyspace with --conflict map"}
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("a member of a set has no value, and %d bytes are given", len(c.Value)), Try: hint.NeedsMap.Try()}
 	}
 	return nil
 }

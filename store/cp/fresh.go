@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/sys/wake"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
@@ -81,7 +82,7 @@ func (f *freshness) tooStale(bound time.Duration, began time.Time, cause error) 
 	e := &store.Error{
 		Code: store.TooStale, Cause: cause,
 		Msg: fmt.Sprintf("nothing proves how fresh this replica is, and the bound is %v", bound),
-		Try: "a node on the majority side, a larger bound, or --level eventual",
+		Try: hint.StaleCP.Try(),
 	}
 	if age, known := proofAge(f.proof(), began); known {
 		e.Msg = fmt.Sprintf("this replica's last proof of freshness was %v old when the read began, the bound is %v", age.Round(time.Millisecond), bound)

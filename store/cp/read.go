@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 )
@@ -220,7 +221,7 @@ func (r *Replica) applyError(ctx context.Context, q store.Query, began time.Time
 	return &store.Error{
 		Code: store.SessionUnreachable, Cause: context.Cause(ctx),
 		Msg: fmt.Sprintf("the session has seen %v, which is not here", after),
-		Try: "another node, or a longer --timeout",
+		Try: hint.ReplicaBehind.Try(),
 	}
 }
 

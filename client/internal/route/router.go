@@ -17,6 +17,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -126,7 +127,7 @@ func (r *Router) learn(t shard.Topology) error {
 	if t.Incarnation() != want {
 		return OtherClusterError{&store.Error{
 			Code: store.Unavailable, Node: t.Node, Msg: "the node is of " + t.Incarnation().Versus(want),
-			Try: "client.Config.Seeds of one cluster only; if that was made anew, to start again",
+			Try: hint.SeedsOfOneCluster.For(hint.Go),
 		}}
 	}
 	if r.fetched.IsZero() {

@@ -22,6 +22,7 @@ import (
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/oserr"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -76,20 +77,19 @@ func (cc *Conn) Unreachable(cause error) error {
 	switch {
 	case certs.Refused(cause):
 		out.Code, out.Msg = store.Unauthenticated, "this client and "+e.String()+" do not accept each other's certificates"
-		out.Try = "client.Config.Certs with a certificate of the cluster's CA"
+		out.Try = hint.NeedsCertificate.For(hint.Go)
 	case certs.Plain(cause):
 		out.Code, out.Msg, out.Cause = store.Unauthenticated, e.String()+" does not use TLS", nil
-		out.Try = "the same without certificates, or a node that was started with certificates"
+		out.Try = hint.NodeWithoutTLS.For(hint.Go)
 	case !cc.tcp:
 	case e.Seed == "":
 		out.Msg += " at " + cc.addr(e.Node)
-		out.Try = "kvctl cluster status; a client must reach every node at that node's own address, " +
-			"or send all calls to the node behind its tunnel (client.Config.At)"
+		out.Try = hint.NodeUnreachable.For(hint.Go)
 	case oserr.Refused(cause):
 		out.Msg, out.Cause = "nothing listens at "+e.Seed, syscall.ECONNREFUSED // without the address, which is in the message
-		out.Try = "to start the node; if it runs, client.Config.Seeds with the address that it was told to listen at"
+		out.Try = hint.NothingListens.For(hint.Go)
 	case errors.Is(cause, ErrNoNode):
-		out.Try = "client.Config.Seeds with the address that a node was told to listen at; its gossip and admin addresses are others. A node with certificates needs client.Config.Certs"
+		out.Try = hint.NotANode.For(hint.Go)
 	default:
 		out.Try = "again; then see whether the address is right, the node runs, and the network lets you through"
 	}

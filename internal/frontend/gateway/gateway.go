@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -124,7 +125,7 @@ func (s *Service) resume(r interface {
 	GetToken() []byte
 }) (*client.Session, error) {
 	if r.GetKeyspace() == store.CatalogName {
-		return nil, &store.Error{Code: store.Denied, Keyspace: store.CatalogName, Msg: "the catalog's keyspace is for nodes", Try: "kvctl keyspace list, kvctl cluster status"}
+		return nil, &store.Error{Code: store.Denied, Keyspace: store.CatalogName, Msg: "the catalog's keyspace is for nodes", Try: hint.ListKeyspaces.Try()}
 	}
 	if _, err := token.Decode(r.GetToken()); err != nil { // ResumeSession takes longer ones
 		return nil, err

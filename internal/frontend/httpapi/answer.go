@@ -7,13 +7,13 @@ import (
 	"math"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -100,22 +100,11 @@ var hints = map[store.Code]string{
 	store.Corrupt:            "another node; the log of this one says what is damaged",
 }
 
-// asRequests replaces commands and flags of kvctl in hints with requests and headers.
-var asRequests = strings.NewReplacer(
-	"--level ", "Kv-Level: ", "--timeout", "Kv-Timeout", "--context", "Kv-Context", " (--at NODE)", "", ", or --blind", "",
-	"Lock, which waits for it", `again later, or a longer "wait"`, "kvctl keyspace list", "GET /v1/keyspaces",
-	"KEYSPACE/KEY with", "/v1/keyspaces/KEYSPACE/keys/KEY with",
-	"kvctl set add: put a member", `POST {"add": "MEMBER"}`, "kvctl map put: put a field", `POST {"put_field": {"field": "FIELD", "value": "VALUE"}}`,
-)
-
 func hintOf(e *store.Error) string {
 	if e.Reason == store.ReadOnly { // only kvctl can change that
 		return e.Try
 	}
-	try := asRequests.Replace(e.Try)
-	if strings.Contains(try, "client.") || strings.Contains(try, "--") && !strings.Contains(try, "kvnode --") {
-		try = ""
-	}
+	try := hint.Translate(e.Try, hint.HTTP)
 	if e.Code == store.Invalid && (e.Op == store.Increment.String() || e.Op == store.Transact.String()) {
 		try = cmp.Or(try, "a GET of the key; its value and the sum must be 64-bit integers")
 	}

@@ -1,9 +1,11 @@
 package httpapi
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -17,14 +19,15 @@ func TestEveryProblemSaysWhatToDo(t *testing.T) {
 			}
 		}
 	}
-	if got := hintOf(&store.Error{Code: store.TooStale, Try: "a larger bound, or --level causal"}); got != "a larger bound, or Kv-Level: causal" {
-		t.Errorf("a flag of kvctl becomes %q", got)
-	}
 }
 
-func TestHintOfTheGoClientBecomesAHeader(t *testing.T) {
-	got := problemOf(503, nil, &store.Error{Code: store.TooStale, Try: "a larger bound, or client.At(client.Causal)"}).Try
-	if got != "a larger bound, or Kv-Level: causal" {
-		t.Errorf("try %q", got)
+func TestEveryHintIsWordedForHTTP(t *testing.T) {
+	for _, h := range hint.All() {
+		want := cmp.Or(h.For(hint.HTTP, "orders", 4), hints[store.Unavailable])
+		for _, try := range []string{h.Try("orders", 4), h.For(hint.Go, "orders", 4)} {
+			if got := problemOf(503, nil, &store.Error{Code: store.Unavailable, Try: try}).Try; got != want {
+				t.Errorf("%q becomes %q, want %q", try, got, want)
+			}
+		}
 	}
 }

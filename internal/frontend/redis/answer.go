@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script"
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -164,17 +165,11 @@ func errorText(err error) string {
 	}
 	e := protocol.Served(err)
 	text := kindOf(e) + " " + e.Error()
-	if try := withoutOptions.Replace(e.Try); try != "" && !strings.Contains(try, "client.") {
+	if try := hint.Translate(e.Try, hint.Redis); try != "" {
 		text += "; try: " + try
 	}
 	return text
 }
-
-// withoutOptions removes from hints the flags of kvctl for which a Redis command has no equivalent.
-var withoutOptions = strings.NewReplacer(
-	", or a longer --timeout", "", ", a longer --timeout", "", " (--at NODE)", "",
-	"--level ", "a read at the level ", "KEYSPACE/KEY with at least one byte after the slash", "a key of at least one byte",
-)
 
 // kindOf returns UNKNOWN if a write may have been applied. After any other kind it was not applied.
 func kindOf(e *store.Error) string {

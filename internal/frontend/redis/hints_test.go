@@ -8,15 +8,13 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-func TestHintsNameNoOptionsOfGoOrKvctl(t *testing.T) {
-	for try, want := range map[string]string{
-		"a node on the majority side, a longer --timeout, or --level eventual": "a node on the majority side, or a read at the level eventual",
-		"another node, or a longer --timeout":                                  "another node",
-		"client.InGroup with a range":                                          "",
-	} {
-		_, got, _ := strings.Cut(errorText(&store.Error{Code: store.Unavailable, Try: hint.ForGo(try)}), "; try: ")
-		if got != want {
-			t.Errorf("%q becomes %q, want %q", try, got, want)
+func TestEveryHintIsWordedForRedis(t *testing.T) {
+	for _, h := range hint.All() {
+		want := h.For(hint.Redis, "orders", 4)
+		for _, try := range []string{h.Try("orders", 4), h.For(hint.Go, "orders", 4)} {
+			if _, got, _ := strings.Cut(errorText(&store.Error{Code: store.Unavailable, Try: try}), "; try: "); got != want {
+				t.Errorf("%q becomes %q, want %q", try, got, want)
+			}
 		}
 	}
 }

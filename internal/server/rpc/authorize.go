@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -55,7 +56,7 @@ func (c Config) authorize(ctx context.Context, user string, need auth.Rights, of
 	case !t.Enabled():
 		return nil
 	case user == "" || user == unidentified:
-		return unauthenticated("the cluster has users, and nothing identifies the client", "client.Config.Certs with a certificate of the cluster's CA, or client.Config.Token")
+		return unauthenticated("the cluster has users, and nothing identifies the client", hint.NeedsCredentials.Try())
 	default:
 		if _, known = t.User(user); !known {
 			return unauthenticated("the cluster has no user "+user, "kvctl user add "+user+", by somebody who may administer it")

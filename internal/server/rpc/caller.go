@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -66,16 +67,16 @@ func (c Config) newCaller(shown link.Identity, token string) caller {
 	who := caller{node: shown.Node, via: shown.Node, user: shown.User, tableAtStart: c.Access()}
 	switch {
 	case token != "" && (shown.Node != "" || shown.User != ""):
-		who.err = unauthenticated("a connection is identified by a certificate or by a token, and this one by both", "client.Config.Token without a certificate")
+		who.err = unauthenticated("a connection is identified by a certificate or by a token, and this one by both", hint.TokenOrCertificate.Try())
 	case token != "" && shown.Plain:
-		who.err = unauthenticated("a token was sent without encryption", "a new token, because others may have read this one, and client.Config.Certs")
+		who.err = unauthenticated("a token was sent without encryption", hint.TokenExposed.Try())
 	case token != "":
 		who.claim = auth.ClaimOf(token)
 		who.user = who.claim.User
 	case shown == link.Identity{Plain: true} && !c.AcceptPlain:
-		who.err = unauthenticated("this node accepts only connections with TLS", "client.Config.Certs with a certificate of the cluster's CA")
+		who.err = unauthenticated("this node accepts only connections with TLS", hint.NeedsCertificate.Try())
 	case shown == link.Identity{}:
-		who.err = unauthenticated("the client has neither a certificate nor a token", "client.Config.Certs with a certificate of the cluster's CA, or client.Config.Token")
+		who.err = unauthenticated("the client has neither a certificate nor a token", hint.NeedsCredentials.Try())
 	}
 	return who
 }

@@ -1,72 +1,118 @@
-// Package hint translates the Try of a store.Error between the terms of kvctl and those of Go.
+// Package hint words the Try of a store.Error for kvctl, the Go client, the HTTP API and the Redis protocol.
 //
-// Nodes of all releases send hints in the terms of kvctl. The Go client translates them with ForGo.
-// Programs that show errors of the client to somebody else restore them with ForKvctl. Commands for
-// operators, which have no equivalent in Go, are the same in both.
+// A hint that names a flag, an option or a header is a Hint, with one text for each audience. All other hints are
+// plain strings, and read the same everywhere.
+//
+// The whole text that nodes send identifies a Hint, as a message ID does in gettext. Released nodes send that text
+// and released clients translate it, so it must never change. The texts for the other audiences can be reworded.
 package hint
 
 import (
+	"cmp"
+	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
-// phrases holds equivalent phrases. Of two that begin alike, the longer one comes first. A phrase
-// for Go must not occur in hints with another meaning.
-var phrases = []struct{ kvctl, golang string }{
-	{"--level eventual", "client.At(client.Eventual)"},
-	{"--level causal", "client.At(client.Causal)"},
-	{"--level bounded:2s or causal", "client.Bounded or client.At(client.Causal)"},
-	{"a longer --timeout", "a later deadline or a longer client.WithTimeout"},
-	{"(--at NODE)", "(client.Config.At)"},
-	{"--context with that of a read, or --blind", "client.WithContext with the Item.Context of a read, or client.Blind"},
-	{"drop the token, or the --session file,", "call Client.GiveUp or Client.NewSession,"},
-	{"KEYSPACE/KEY with at least one byte after the slash", "a key of at least one byte"},
-	{"kvctl set add: put a member", "Keyspace.Add"},
-	{"kvctl map put: put a field", "Keyspace.PutField"},
-	{"kvctl snapshot verify FILE", "client.VerifySnapshot"},
-	{"kvctl keyspace list", "Client.Keyspaces"},
-	{"kvctl keyspace create ", "Client.CreateKeyspace with the Name "},
-	{"kvctl keyspace delete ", "Client.DeleteKeyspace of "},
-	{"--mode cp, where a minority refuses, or --mode ap,", "the mode cp, where a minority refuses, or the mode ap,"},
-	{"--mode cp or --mode ap", "store.CP or store.AP as the Mode"},
-	{"without those flags, or --mode ap", "no Policy, W and Durability, or the Mode store.AP"},
-	{" --mode cp --groups ", ", the Mode store.CP and Groups "},
-	{" --mode cp", " and the Mode store.CP"},
-	{"--replicas 3", "3 replicas, for example"},
-	{"--conflict with one of ", "one of the policies "},
-	{"--durability with one of ", "one of the durabilities "},
-	{"--conflict counter", "the Policy store.Counter"},
-	{"--conflict set", "the Policy store.Set"},
-	{"--conflict map", "the Policy store.Map"},
+// Audience is the interface in whose terms a hint is worded.
+type Audience int
+
+// The audiences.
+const (
+	Wire  Audience = iota // other nodes and clients, of any release
+	Kvctl                 // kvctl and the web UI
+	Go
+	HTTP
+	Redis
+	audiences
+)
+
+// texts holds the wordings of a hint. Each %v stands for the next argument. Kvctl and Go default to the text of
+// Wire. HTTP and Redis have no default: without a text, the hint does not apply there.
+type texts [audiences]string
+
+// Hint is one piece of advice, worded for each audience.
+type Hint struct{ texts texts }
+
+// template matches a text of a hint that has arguments, and captures them.
+type template struct {
+	pattern *regexp.Regexp
+	hint    *Hint
 }
 
-var forGo, forKvctl = replacers()
+// argument matches one argument. It omits the ID that nodes append to the name of a deleted keyspace, because no
+// command takes it.
+const argument = `(.*?)(?: with id \d+)?`
 
-func replacers() (toGo, toKvctl *strings.Replacer) {
-	var there, back []string
-	for _, p := range phrases {
-		there, back = append(there, p.kvctl, p.golang), append(back, p.golang, p.kvctl)
+// The defined hints. An error carries the text for Wire or, once the Go client has returned it, the text for Go.
+var (
+	all       []*Hint
+	byText    = map[string]*Hint{}
+	templates []template
+)
+
+func define(t texts) *Hint {
+	t[Kvctl], t[Go] = cmp.Or(t[Kvctl], t[Wire]), cmp.Or(t[Go], t[Wire])
+	h := &Hint{t}
+	all = append(all, h)
+	for _, text := range []string{t[Wire], t[Go]} {
+		if !strings.Contains(text, "%v") {
+			byText[text] = h
+			continue
+		}
+		pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(text), "%v", argument) + "$"
+		templates = append(templates, template{regexp.MustCompile(pattern), h})
 	}
-	return strings.NewReplacer(there...), strings.NewReplacer(back...)
+	return h
 }
 
-// keyspaceID matches the ID that nodes append to the name of a deleted keyspace. No command takes it.
-var keyspaceID = regexp.MustCompile(` with id \d+`)
+// All returns every Hint.
+func All() []*Hint { return slices.Clone(all) }
 
-// ForGo returns the hint in the terms of the Go client.
-func ForGo(try string) string {
+// Try returns the text that a node puts in an error.
+func (h *Hint) Try(args ...any) string { return h.For(Wire, args...) }
+
+// For returns the text for an audience, or "" if the hint does not apply there. Surplus arguments are ignored.
+func (h *Hint) For(a Audience, args ...any) string {
+	text := h.texts[a]
+	if n := strings.Count(text, "%v"); n > 0 {
+		return fmt.Sprintf(text, args[:min(n, len(args))]...)
+	}
+	return text
+}
+
+// Translate returns the Try of an error in the terms of an audience. A text that is not a Hint, perhaps from a later
+// release, is returned unchanged, or dropped if it names an option that the audience cannot use.
+func Translate(try string, a Audience) string {
 	if try == "" {
 		return ""
 	}
-	return forGo.Replace(keyspaceID.ReplaceAllString(try, ""))
-}
-
-// ForKvctl returns the hint in the terms of kvctl. It reverses ForGo.
-func ForKvctl(try string) string {
-	if try == "" {
+	if h, args := find(try); h != nil {
+		return h.For(a, args...)
+	}
+	goOption := strings.Contains(try, "client.")
+	kvctlFlag := strings.Contains(try, "--") && !strings.Contains(try, "kvnode --")
+	if a == HTTP && (goOption || kvctlFlag) || a == Redis && goOption {
 		return ""
 	}
-	return forKvctl.Replace(try)
+	return try
+}
+
+// find returns the Hint that has this text, and its arguments. It returns nil if there is none.
+func find(try string) (h *Hint, args []any) {
+	if known := byText[try]; known != nil {
+		return known, nil
+	}
+	for _, t := range templates {
+		if match := t.pattern.FindStringSubmatch(try); match != nil {
+			for _, arg := range match[1:] {
+				args = append(args, arg)
+			}
+			return t.hint, args
+		}
+	}
+	return nil, nil
 }
 
 // separator is part of the API: kvctl of every release looks for it in the reasons of a node's status.

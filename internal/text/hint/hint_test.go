@@ -9,32 +9,83 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/dialkv/dialkv/store"
 )
 
-func TestPhrasesComeBackUnchanged(t *testing.T) {
-	for _, p := range phrases {
-		if got := ForGo(p.kvctl); got != p.golang || strings.Contains(got, "--") || strings.Contains(got, "kvctl") {
-			t.Errorf("%q is %q in Go", p.kvctl, got)
+func TestEveryHintReachesEveryAudience(t *testing.T) {
+	const goTerms = `\b([cC]lient|store|Keyspace)\.[A-Z]`
+	foreign := map[Audience]*regexp.Regexp{
+		Wire:  regexp.MustCompile(`%`),
+		Kvctl: regexp.MustCompile(`%|Kv-|` + goTerms),
+		Go:    regexp.MustCompile(`%|Kv-|--`),
+		HTTP:  regexp.MustCompile(`%|--|` + goTerms),
+		Redis: regexp.MustCompile(`%|Kv-|--(level|timeout|at|session|context)|` + goTerms),
+	}
+	for _, h := range All() {
+		for a := range audiences {
+			want := h.For(a, "orders", 4)
+			if foreign[a].MatchString(want) {
+				t.Errorf("audience %d cannot use %q", a, want)
+			}
+			for _, try := range []string{h.Try("orders", 4), h.For(Go, "orders", 4)} {
+				if got := Translate(try, a); got != want {
+					t.Errorf("audience %d: %q becomes %q, want %q", a, try, got, want)
+				}
+			}
 		}
-		if got := ForKvctl(p.golang); got != p.kvctl {
-			t.Errorf("%q is %q in kvctl", p.golang, got)
+	}
+}
+
+func TestReleasedHintsKeepTheirText(t *testing.T) {
+	released, err := os.ReadFile("testdata/released.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(released)) {
+		try := strings.TrimSpace(line)
+		if h, args := find(try); h == nil || h.Try(args...) != try {
+			t.Errorf("no hint is sent as %q", try)
+		}
+	}
+}
+
+func TestHintsOfPackageStoreAreKnown(t *testing.T) {
+	_, mode := store.ParseMode("x")
+	_, policy := store.ParsePolicy("x")
+	_, durability := store.ParseDurability("x")
+	for _, err := range []error{mode, policy, durability, store.CheckKey("")} {
+		if h, _ := find(store.AsError(err).Try); h == nil {
+			t.Errorf("%q is not a Hint", store.AsError(err).Try)
+		}
+	}
+}
+
+func TestUnknownHintIsKeptWhereItApplies(t *testing.T) {
+	for try, dropped := range map[string][audiences]bool{
+		"another node":                {},
+		"kvnode --http-hosts NAME":    {},
+		"--level new":                 {HTTP: true},
+		"client.InGroup with a range": {HTTP: true, Redis: true},
+	} {
+		for a := range audiences {
+			if got := Translate(try, a); dropped[a] && got != "" || !dropped[a] && got != try {
+				t.Errorf("audience %d: %q becomes %q", a, try, got)
+			}
 		}
 	}
 }
 
 func TestNameOfADeletedKeyspaceHasNoID(t *testing.T) {
-	got := ForGo("kvctl keyspace list, or kvctl keyspace create conf with id 17 --mode cp")
+	got := Translate("kvctl keyspace list, or kvctl keyspace create conf with id 17 --mode cp", Go)
 	if want := "Client.Keyspaces, or Client.CreateKeyspace with the Name conf and the Mode store.CP"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-	if got, want := ForKvctl(got), "kvctl keyspace list, or kvctl keyspace create conf --mode cp"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-// A new hint that names a flag of a request needs a phrase.
-func TestNoFlagOfARequestReachesGo(t *testing.T) {
-	flag := regexp.MustCompile(`--(level|timeout|at|context|blind|session|conflict|durability|mode|groups|replicas|w|ttl|lease)\b`)
+// A hint that names a flag of a request or a setting of the client must be a Hint.
+func TestNoPlainHintNamesAnOption(t *testing.T) {
+	flag := regexp.MustCompile(`--(level|timeout|at|context|blind|session|conflict|durability|mode|groups|replicas|w|ttl|lease)\b|client\.Config\.`)
 	for _, dir := range []string{"store", "store/ap", "store/ap/internal/replication", "store/ap/internal/state", "store/ap/internal/tracker", "store/ap/internal/watch", "store/cp", "store/cp/internal/kvstate", "store/cp/internal/raftgroup", "store/cp/internal/raftlog", "client", "client/internal/route", "client/internal/transport", "client/internal/sequence", "internal/server/node/internal/catalog", "internal/server/rpc", "internal/protocol/token", "internal/frontend/gateway"} {
 		files, err := filepath.Glob(filepath.Join("../../..", dir, "*.go"))
 		if err != nil || len(files) == 0 {
@@ -45,8 +96,8 @@ func TestNoFlagOfARequestReachesGo(t *testing.T) {
 				continue
 			}
 			for _, text := range literals(t, file) {
-				if got := ForGo(text); flag.MatchString(got) {
-					t.Errorf("%s: %q", file, got)
+				if flag.MatchString(text) {
+					t.Errorf("%s: %q", file, text)
 				}
 			}
 		}

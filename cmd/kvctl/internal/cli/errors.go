@@ -43,7 +43,7 @@ func NoteQuotes(text string, err error) error {
 	quote, _ := utf8.DecodeRuneInString(text[i:])
 	e := storeerr.Copy(err)
 	e.Msg += fmt.Sprintf("; %c is a typographic quote, which does not quote", quote)
-	e.Try = strings.TrimSuffix(`straight quotes, ' or ", in its place or around the word that has it; `+e.Try, "; ")
+	e.Try = strings.TrimSuffix(`straight quotes, ' or ", in its place or around the word that has it; `+hint.Translate(e.Try, hint.Kvctl), "; ")
 	return e
 }
 
@@ -146,22 +146,15 @@ var defaultHints = map[store.Code]string{
 	store.Corrupt:            "kvctl cluster logs NODE",
 }
 
-// asFlags replaces options of the Go client in hints with the flags of kvctl.
-var asFlags = strings.NewReplacer(
-	"client.FromAnywhere", "--from-anywhere", "client.Config.Seeds", "--seeds", "client.Config.Certs", "--certs",
-	"told to listen at; its gossip and admin addresses", "told to --listen at; its --gossip and --admin", "told to listen at", "told to --listen at",
-	"node with certificates needs", "node with --certs needs", "started with certificates", "started with --certs",
-)
-
 // Advice returns what a user can try after an error. An error with a method Advice supplies the text.
 func Advice(err error) string {
 	var own interface{ Advice() string }
 	if errors.As(err, &own) {
-		return hint.ForKvctl(own.Advice())
+		return own.Advice()
 	}
 	if e, ok := errors.AsType[*store.Error](err); ok {
 		if e.Try != "" {
-			return asFlags.Replace(hint.ForKvctl(e.Try))
+			return hint.Translate(e.Try, hint.Kvctl)
 		}
 		if e.Code == store.Unknown && (e.Keyspace == "" || e.Keyspace == store.CatalogName) {
 			return "kvctl cluster status, and a check whether the change was made before you repeat it"

@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -98,7 +99,7 @@ func (e *Endpoint) Quorum(ctx context.Context, key string, own KeyState) (KeySta
 func noMajority(ctx context.Context, silent []string, heard, needed int, last error) error {
 	e := store.Expired(ctx, "a majority of the members")
 	e.Msg = fmt.Sprintf("%d of the %d members that make a majority have answered; not heard: %s", heard, needed, strings.Join(silent, ", "))
-	e.Cause, e.Try = last, "a node on the majority side, a longer --timeout, or --level causal"
+	e.Cause, e.Try = last, hint.NoReadQuorum.Try()
 	return e
 }
 

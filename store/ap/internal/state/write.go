@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -272,7 +273,7 @@ func (a *Applier) superseded(w *Write, siblings []causal.Sibling) ([]causal.Dot,
 	}
 	return nil, &store.Error{
 		Code: store.Conflict, Msg: "the key has a value, and the write says neither what it has read nor that it is blind",
-		Try: "--context with that of a read, or --blind",
+		Try: hint.NeedsContext.Try(),
 	}
 }
 

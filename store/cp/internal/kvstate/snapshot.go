@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 )
@@ -361,7 +362,7 @@ func filterSaved(in *backup.Reader, rows *waiterFilter) error {
 }
 
 func unreadable(err error) error {
-	return &store.Error{Code: store.Corrupt, Msg: "the snapshot cannot be read", Try: "kvctl snapshot verify FILE, or another snapshot", Cause: err}
+	return &store.Error{Code: store.Corrupt, Msg: "the snapshot cannot be read", Try: hint.VerifySnapshot.Try(), Cause: err}
 }
 
 // stage applies a piece: it writes the rows into the next generation. With the last piece that

@@ -18,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
 )
@@ -100,7 +101,7 @@ func (r *rounds) awaitRetry(ctx context.Context, changed <-chan struct{}, last e
 	if !errors.Is(last, context.DeadlineExceeded) && !errors.Is(last, context.Canceled) {
 		e.Cause = last
 	}
-	e.Try = "a node on the majority side, a longer --timeout, or --level eventual"
+	e.Try = hint.NoLeaderQuorum.Try()
 	return e
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
@@ -158,12 +159,12 @@ func (a *Server) fits(h *logpb.SnapshotHeader, id store.GroupID, anywhere bool) 
 	case h.Cluster != a.cfg.Cluster:
 		return &store.Error{
 			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot is of cluster %.8s, this is %.8s", h.Cluster, a.cfg.Cluster),
-			Try: "client.FromAnywhere, if that is what you mean",
+			Try: hint.ForeignSnapshot.Try(),
 		}
 	case h.Name != k.Name:
 		return &store.Error{
 			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot is of keyspace %s, not %s", h.Name, k.Name),
-			Try: "client.FromAnywhere, if that is what you mean",
+			Try: hint.ForeignSnapshot.Try(),
 		}
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -95,7 +96,7 @@ func (c *Catalog) RestoredFrom(ctx context.Context, backupID, name string) (uint
 	if string(origin) != originRecord(backupID, k.ID) {
 		return 0, &store.Error{
 			Code: store.AlreadyExists, Keyspace: name, Msg: "there is a keyspace " + name + ", and a restore replaces none",
-			Try: "a new cluster, only other keyspaces of the backup, or kvctl keyspace delete " + name,
+			Try: hint.NameTakenInRestore.Try(name),
 		}
 	}
 	return k.ID, nil

@@ -24,6 +24,7 @@ import (
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -345,7 +346,7 @@ func (c *Catalog) Keyspace(ctx context.Context, id uint64, name string) (shard.K
 func noSuch(name string) error {
 	return &store.Error{
 		Code: store.NoSuchKeyspace, Keyspace: name, Msg: "there is no keyspace " + name,
-		Try: "kvctl keyspace list, or kvctl keyspace create " + name + " --mode cp",
+		Try: hint.CreateKeyspace.Try(name),
 	}
 }
 

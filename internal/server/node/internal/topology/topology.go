@@ -18,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -58,7 +59,7 @@ func (v *View) Keyspace(ctx context.Context, id uint64, name string) (shard.Keys
 	if p, ok := peer.FromContext(ctx); ok && p.Addr.String() == link.Client {
 		return shard.Keyspace{}, &store.Error{
 			Code: store.Denied, Keyspace: store.CatalogName, Msg: "the catalog's keyspace is for nodes",
-			Try: "kvctl keyspace list, kvctl cluster status",
+			Try: hint.ListKeyspaces.Try(),
 		}
 	}
 	return v.System(), nil

@@ -1,0 +1,281 @@
+package hint
+
+// Hints about consistency levels, sessions and timeouts.
+var (
+	NoLeaderQuorum = define(texts{
+		Wire:  "a node on the majority side, a longer --timeout, or --level eventual",
+		Go:    "a node on the majority side, a later deadline or a longer client.WithTimeout, or client.At(client.Eventual)",
+		HTTP:  "a node on the majority side, a longer Kv-Timeout, or Kv-Level: eventual",
+		Redis: "a node on the majority side, or a read at the level eventual",
+	})
+	NoReadQuorum = define(texts{
+		Wire:  "a node on the majority side, a longer --timeout, or --level causal",
+		Go:    "a node on the majority side, a later deadline or a longer client.WithTimeout, or client.At(client.Causal)",
+		HTTP:  "a node on the majority side, a longer Kv-Timeout, or Kv-Level: causal",
+		Redis: "a node on the majority side, or a read at the level causal",
+	})
+	StaleCP = define(texts{
+		Wire:  "a node on the majority side, a larger bound, or --level eventual",
+		Go:    "a node on the majority side, a larger bound, or client.At(client.Eventual)",
+		HTTP:  "a node on the majority side, a larger bound, or Kv-Level: eventual",
+		Redis: "a node on the majority side, a larger bound, or a read at the level eventual",
+	})
+	StaleAP = define(texts{
+		Wire:  "a larger bound, or --level causal; while a member is away, no replica can prove more",
+		Kvctl: "a larger bound, or --level causal; no replica can prove that it is fresher while a member is unreachable",
+		Go:    "a larger bound, or client.At(client.Causal); no replica can prove that it is fresher while a member is unreachable",
+		HTTP:  "a larger bound, or Kv-Level: causal; no replica can prove that it is fresher while a member is unreachable",
+		Redis: "a larger bound, or a read at the level causal; no replica can prove that it is fresher while a member is unreachable",
+	})
+	NoStrongReads = define(texts{
+		Wire:  "--level causal, or a cp keyspace",
+		Go:    "client.At(client.Causal), or a cp keyspace",
+		HTTP:  "Kv-Level: causal, or a cp keyspace",
+		Redis: "a read at the level causal, or a cp keyspace",
+	})
+	NoQuorumScans = define(texts{
+		Wire:  "a get, or a scan with --level bounded:2s or causal",
+		Go:    "a get, or a scan with client.Bounded or client.At(client.Causal)",
+		HTTP:  "a GET of one key, or a scan with Kv-Level: bounded:2s or causal",
+		Redis: "a GET, or a scan at the level bounded:2s or causal",
+	})
+	ReplicaBehind = define(texts{
+		Wire:  "another node, or a longer --timeout",
+		Go:    "another node, or a later deadline or a longer client.WithTimeout",
+		HTTP:  "another node, or a longer Kv-Timeout",
+		Redis: "another node",
+	})
+	SessionElsewhere = define(texts{
+		Wire:  "a node on the side where the session was before, or a longer --timeout",
+		Kvctl: "a node on the side of the partition that the session last used, or a longer --timeout",
+		Go:    "a node on the side of the partition that the session last used, or a later deadline or a longer client.WithTimeout",
+		HTTP:  "a node on the side of the partition that the session last used, or a longer Kv-Timeout",
+		Redis: "a node on the side of the partition that the session last used",
+	})
+	SessionWritesMissing = define(texts{
+		Wire:  "again when that node is reachable, a new session, or --level eventual if older is acceptable",
+		Kvctl: "again when that node is reachable, a new session, or --level eventual if stale data is acceptable",
+		Go:    "again when that node is reachable, a new session, or client.At(client.Eventual) if stale data is acceptable",
+		HTTP:  "again when that node is reachable, a new session, or Kv-Level: eventual if stale data is acceptable",
+		Redis: "again when that node is reachable, a new session, or a read at the level eventual if stale data is acceptable",
+	})
+	SessionWritesLost = define(texts{
+		Wire:  "to drop the token, or the --session file, and to read again what it was about",
+		Kvctl: "a new --session file, then read the session's keys again",
+		Go:    "Client.GiveUp or Client.NewSession, then read the session's keys again",
+		HTTP:  "a request without Kv-Session, which begins a new session",
+		Redis: "a new connection, then read the keys again",
+	})
+	NoLeaderReached = define(texts{
+		Wire:  "the majority side of a cut (--at NODE), or a longer --timeout",
+		Kvctl: "a node on the majority side of the partition (--at NODE), or a longer --timeout",
+		Go:    "a node on the majority side of the partition (client.Config.At), or a later deadline or a longer client.WithTimeout",
+		HTTP:  "a node on the majority side of the partition, or a longer Kv-Timeout",
+		Redis: "a node on the majority side of the partition",
+	})
+)
+
+// Hints about writes.
+var (
+	NeedsContext = define(texts{
+		Wire:  "--context with that of a read, or --blind",
+		Kvctl: "--context with the context of a read, or --blind",
+		Go:    "client.WithContext with the Item.Context of a read, or client.Blind",
+		HTTP:  "the Kv-Context of a GET",
+	})
+	NeedsCounter = define(texts{
+		Wire:  "a keyspace with --conflict counter, or a cp keyspace",
+		Go:    "a keyspace with the Policy store.Counter, or a cp keyspace",
+		HTTP:  "a keyspace with the conflict policy counter, or a cp keyspace",
+		Redis: "a keyspace with the conflict policy counter, or a cp keyspace",
+	})
+	NeedsSetOrMap = define(texts{
+		Wire:  "a keyspace with --conflict set or --conflict map",
+		Go:    "a keyspace with the Policy store.Set or store.Map",
+		HTTP:  "a keyspace with the conflict policy set or map",
+		Redis: "a keyspace with the conflict policy set or map",
+	})
+	NeedsMap = define(texts{
+		Wire:  "a keyspace with --conflict map",
+		Go:    "a keyspace with the Policy store.Map",
+		HTTP:  "a keyspace with the conflict policy map",
+		Redis: "a keyspace with the conflict policy map",
+	})
+	AddMember = define(texts{
+		Wire:  "kvctl set add: put a member",
+		Kvctl: "kvctl set add, which adds a member",
+		Go:    "Keyspace.Add",
+		HTTP:  `POST {"add": "MEMBER"}`,
+		Redis: "kvctl set add, which adds a member",
+	})
+	PutField = define(texts{
+		Wire:  "kvctl map put: put a field",
+		Kvctl: "kvctl map put, which sets a field",
+		Go:    "Keyspace.PutField",
+		HTTP:  `POST {"put_field": {"field": "FIELD", "value": "VALUE"}}`,
+		Redis: "kvctl map put, which sets a field",
+	})
+	LockHeld = define(texts{
+		Wire: "Lock, which waits for it",
+		HTTP: `again later, or a longer "wait"`,
+	})
+)
+
+// Hints about keyspaces. An argument is the name of the keyspace.
+var (
+	ListKeyspaces = define(texts{
+		Wire:  "kvctl keyspace list, kvctl cluster status",
+		Go:    "Client.Keyspaces, kvctl cluster status",
+		HTTP:  "GET /v1/keyspaces, kvctl cluster status",
+		Redis: "kvctl keyspace list, kvctl cluster status",
+	})
+	CreateKeyspace = define(texts{
+		Wire:  "kvctl keyspace list, or kvctl keyspace create %v --mode cp",
+		Go:    "Client.Keyspaces, or Client.CreateKeyspace with the Name %v and the Mode store.CP",
+		HTTP:  "GET /v1/keyspaces",
+		Redis: "kvctl keyspace list, or kvctl keyspace create %v --mode cp",
+	})
+	NameTaken = define(texts{
+		Wire: "another name, or kvctl keyspace delete %v",
+		Go:   "another name, or Client.DeleteKeyspace of %v",
+		HTTP: "another name, or kvctl keyspace delete %v",
+	})
+	NameTakenInRestore = define(texts{
+		Wire: "a new cluster, only other keyspaces of the backup, or kvctl keyspace delete %v",
+		Go:   "a new cluster, only other keyspaces of the backup, or Client.DeleteKeyspace of %v",
+	})
+	NeedsMode = define(texts{
+		Wire: "--mode cp or --mode ap",
+		Go:   "store.CP or store.AP as the Mode",
+		HTTP: `"cp" or "ap" as the mode`,
+	})
+	OnlyForAP = define(texts{
+		Wire: "without those flags, or --mode ap",
+		Go:   "no Policy, W and Durability, or the Mode store.AP",
+		HTTP: `the same without those fields, or "ap" as the mode`,
+	})
+	WNeedsAP = define(texts{
+		Wire: "--mode ap together with --w",
+		Go:   "the Mode store.AP together with W",
+	})
+	ReplicaCount = define(texts{
+		Wire: "--replicas 3",
+		Go:   "3 replicas, for example",
+		HTTP: "3 replicas, for example",
+	})
+)
+
+// Hints about snapshots. The last argument is the number of groups.
+var (
+	VerifySnapshot = define(texts{
+		Wire: "kvctl snapshot verify FILE, or another snapshot",
+		Go:   "client.VerifySnapshot, or another snapshot",
+	})
+	ForeignSnapshot = define(texts{
+		Wire:  "client.FromAnywhere, if that is what you mean",
+		Kvctl: "--from-anywhere, if that is what you mean",
+	})
+	SnapshotGroups = define(texts{
+		Wire:  "kvctl keyspace create NAME --mode cp --groups %v, and that keyspace",
+		Kvctl: "kvctl keyspace create NAME --mode cp --groups %v, then restore into that keyspace",
+		Go:    "Client.CreateKeyspace with the Name NAME, the Mode store.CP and Groups %v, then restore into that keyspace",
+	})
+	SnapshotKeyspace = define(texts{
+		Wire:  "kvctl keyspace create %v --mode cp --groups %v, and then the same",
+		Kvctl: "kvctl keyspace create %v --mode cp --groups %v, then restore again",
+		Go:    "Client.CreateKeyspace with the Name %v, the Mode store.CP and Groups %v, then restore again",
+	})
+)
+
+// Hints about connections and authentication.
+var (
+	SeedFormat = define(texts{
+		Wire:  "client.Config.Seeds with addresses such as 10.0.0.1:7400",
+		Kvctl: "--seeds with addresses such as 10.0.0.1:7400",
+	})
+	SeedsOfOneCluster = define(texts{
+		Wire:  "client.Config.Seeds of one cluster only; if that was made anew, to start again",
+		Kvctl: "--seeds of one cluster only; if the cluster was recreated, restart the client",
+		Go:    "client.Config.Seeds of one cluster only; if the cluster was recreated, restart the client",
+	})
+	NothingListens = define(texts{
+		Wire:  "to start the node; if it runs, client.Config.Seeds with the address that it was told to listen at",
+		Kvctl: "to start the node; if it is running, --seeds with its --listen address",
+		Go:    "to start the node; if it is running, client.Config.Seeds with its listen address",
+	})
+	NotANode = define(texts{
+		Wire:  "client.Config.Seeds with the address that a node was told to listen at; its gossip and admin addresses are others. A node with certificates needs client.Config.Certs",
+		Kvctl: "--seeds with the --listen address of a node, not its --gossip or --admin address. A node that uses TLS needs --certs",
+		Go:    "client.Config.Seeds with the listen address of a node, not its gossip or admin address. A node that uses TLS needs client.Config.Certs",
+	})
+	NodeUnreachable = define(texts{
+		Wire:  "kvctl cluster status; a client must reach every node at that node's own address, or send all calls to the node behind its tunnel (--at NODE)",
+		Go:    "kvctl cluster status; a client must reach every node at that node's own address, or send all calls to the node behind its tunnel (client.Config.At)",
+		HTTP:  "another node, or kvctl cluster status",
+		Redis: "another node, or kvctl cluster status",
+	})
+	NodeWithoutTLS = define(texts{
+		Wire:  "the same without certificates, or a node that was started with certificates",
+		Kvctl: "the same without certificates, or a node that was started with --certs",
+	})
+	NeedsCA = define(texts{
+		Wire:  "client.Config.Certs with a directory that has the cluster's ca.crt",
+		Kvctl: "--certs with a directory that has the cluster's ca.crt",
+	})
+	NeedsCertificate = define(texts{
+		Wire:  "client.Config.Certs with a certificate of the cluster's CA",
+		Kvctl: "--certs with a certificate of the cluster's CA",
+	})
+	NeedsCredentials = define(texts{
+		Wire:  "client.Config.Certs with a certificate of the cluster's CA, or client.Config.Token",
+		Kvctl: "--certs with a certificate of the cluster's CA, or KV_TOKEN",
+	})
+	TokenOrCertificate = define(texts{
+		Wire:  "client.Config.Token without a certificate",
+		Kvctl: "KV_TOKEN without a certificate",
+	})
+	TokenExposed = define(texts{
+		Wire:  "a new token, because others may have read this one, and client.Config.Certs",
+		Kvctl: "a new token, because others may have read this one, and --certs",
+	})
+)
+
+// Hints of package store. It imports only the standard library, so it repeats the texts for Go.
+var (
+	_ = define(texts{
+		Wire:  "KEYSPACE/KEY with at least one byte after the slash",
+		Go:    "a key of at least one byte",
+		HTTP:  "/v1/keyspaces/KEYSPACE/keys/KEY with at least one byte after the slash",
+		Redis: "a key of at least one byte",
+	})
+	_ = define(texts{
+		Wire:  "--mode cp, where a minority refuses, or --mode ap, where every side takes writes",
+		Kvctl: "--mode cp, where a minority rejects writes, or --mode ap, where every node accepts them",
+		Go:    "the mode cp, where a minority rejects writes, or the mode ap, where every node accepts them",
+		HTTP:  "the mode cp, where a minority rejects writes, or the mode ap, where every node accepts them",
+	})
+	_ = define(texts{
+		Wire: "--conflict with one of %v",
+		Go:   "one of the policies %v",
+		HTTP: "one of the policies %v",
+	})
+	_ = define(texts{
+		Wire: "--durability with one of %v",
+		Go:   "one of the durabilities %v",
+		HTTP: "one of the durabilities %v",
+	})
+)
+
+// Hints that only nodes of earlier releases send.
+var (
+	_ = define(texts{
+		Wire: "a new session: drop the token, or the --session file, and read again what it was about",
+		Go:   "a new session: call Client.GiveUp or Client.NewSession, then read the session's keys again",
+	})
+	_ = define(texts{
+		Wire:  "the node the session used before, a longer timeout, or --level eventual if older is acceptable",
+		Go:    "the node the session used before, a longer timeout, or client.At(client.Eventual) if older is acceptable",
+		HTTP:  "the node the session used before, a longer timeout, or Kv-Level: eventual if older is acceptable",
+		Redis: "the node the session used before, a longer timeout, or a read at the level eventual if older is acceptable",
+	})
+)
