@@ -79,7 +79,7 @@ type SavedKeyspace struct {
 // beginning that VerifyBackup refuses.
 func (c *Client) SaveBackup(ctx context.Context, out io.Writer, cfg BackupConfig) (Backup, error) {
 	if cfg.Rate > 0 && cfg.Rate < minBackupRate {
-		return Backup{}, invalid(fmt.Sprintf("the rate is %d bytes a second, the least is %d", cfg.Rate, minBackupRate), "")
+		return Backup{}, invalid(fmt.Sprintf("the rate is %d bytes per second; the minimum is %d", cfg.Rate, minBackupRate), "")
 	}
 	nodes, err := c.newBackupNodes(ctx, "backup")
 	if err != nil {

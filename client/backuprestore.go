@@ -352,7 +352,7 @@ func regroupError(err error) error {
 	case errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded):
 		return &store.Error{Code: store.Unavailable, Msg: "the rows were not distributed over the new groups in time", Cause: err}
 	}
-	return &store.Error{Code: store.Denied, Msg: "the rows cannot be kept in temporary files", Cause: err, Try: "TMPDIR with a directory that has room for the keyspace"}
+	return &store.Error{Code: store.Denied, Msg: "the rows cannot be kept in temporary files", Cause: err, Try: "TMPDIR with a directory that has enough space for the keyspace"}
 }
 
 // writerFunc is a writer that passes its input to a function.

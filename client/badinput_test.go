@@ -102,7 +102,7 @@ func TestNodeOfAnotherClusterIsNotAskedForAnything(t *testing.T) {
 			} {
 				err := call(client.In(c.NewSession()))
 				wantCode(t, err, store.Unavailable)
-				if !strings.Contains(err.Error(), "of cluster abababab, and not of 00112233") {
+				if !strings.Contains(err.Error(), "to cluster abababab, not 00112233") {
 					t.Errorf("it does not say why: %v", err)
 				}
 			}
@@ -173,13 +173,13 @@ func stranger(t *testing.T, kind string) string {
 
 func TestSeedsThatSpeakSomethingElseAreUnavailable(t *testing.T) {
 	linktest.Long(t)
-	const otherAddress = "client.Config.Seeds with the address that a node was told"
+	const otherAddress = "client.Config.Seeds with the listen address of a node"
 	for kind, want := range map[string]struct {
 		says, try string
 	}{
-		"HTTP":   {"did not answer as a node does", otherAddress},
-		"TLS":    {"did not answer as a node does", otherAddress},
-		"gRPC":   {"did not answer as a node does", otherAddress},
+		"HTTP":   {"did not respond like a dialkv node", otherAddress},
+		"TLS":    {"did not respond like a dialkv node", otherAddress},
+		"gRPC":   {"did not respond like a dialkv node", otherAddress},
 		"silent": {"cannot be reached", "whether the address is right"},
 		"nobody": {"nothing listens at 127.0.0.1:", "to start the node"},
 	} {

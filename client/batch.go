@@ -168,7 +168,7 @@ func (k *Keyspace) branch(s, seen *Session, do func(in Option) error) error {
 func checkCount(of string, n int, o options) error {
 	switch {
 	case o.shard != nil:
-		return invalid("each of a batch goes to the group of its key", "client.InGroup with a range")
+		return invalid("each operation of a batch goes to the group of its key", "client.InGroup with a range")
 	case n <= MaxBatch:
 		return nil
 	}
@@ -198,7 +198,7 @@ func checkBatch(commands []store.Command, o options) error {
 		}
 		fields := seen[c.Key]
 		if fields[""] || fields[c.Field] || c.Field == "" && len(fields) > 0 {
-			return numbered("command", i, invalid(fmt.Sprintf("the key %.60q is in the batch twice, and nobody would know which came first", c.Key), "two batches, one after the other, or on cp a Txn"))
+			return numbered("command", i, invalid(fmt.Sprintf("the key %.60q is in the batch twice, and the operations of a batch have no order", c.Key), "two batches, one after the other, or on cp a Txn"))
 		}
 		if fields == nil {
 			fields = make(map[string]bool, 1)

@@ -96,7 +96,7 @@ func (p pinned) write(ctx context.Context, ks shard.Keyspace, group store.GroupI
 	switch merged := s.merge(x.response.GetToken(), tok); {
 	case merged == nil:
 	case err == nil:
-		err = &store.Error{Code: store.Unknown, Msg: "the answer's token cannot be read", Cause: merged}
+		err = &store.Error{Code: store.Unknown, Msg: "the session token in the response cannot be read", Cause: merged}
 	case isDefinite(err):
 		err = forgotten(err, merged)
 	}

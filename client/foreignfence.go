@@ -38,7 +38,7 @@ func (k *Keyspace) explainFence(ctx context.Context, f Fence, err error) error {
 				return nil // also if the keyspace cannot be read, because the fence was refused in any case
 			}
 			return &store.Error{
-				Code: store.Invalid, Keyspace: k.name, Msg: "the fence is of another keyspace, " + other.Name,
+				Code: store.Invalid, Keyspace: k.name, Msg: "the fencing token belongs to another keyspace, " + other.Name,
 				Try: "a lock or an election in the keyspace " + k.name,
 			}
 		})

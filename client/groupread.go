@@ -152,7 +152,7 @@ func (r *groupRead) runHedged(ctx context.Context) error {
 		notify(c.cfg.Observe.Hedge, HedgeEvent{Keyspace: r.keyspace.Name, Won: err == nil && first.second && first.err == nil})
 	}
 	if err != nil { // ctx has ended before either read
-		return store.Expired(ctx, "an answer").WithCall("get", r.keyspace.Name, r.group, "")
+		return store.Expired(ctx, "a response").WithCall("get", r.keyspace.Name, r.group, "")
 	}
 	r.page = first.page
 	return first.err

@@ -213,7 +213,7 @@ func (m *Mirror) Await(ctx context.Context, r Result) error {
 	if own, err := m.isOwn(ctx, group.Keyspace); err != nil {
 		return asCall(m.k.explain(err), "mirror")
 	} else if !own {
-		return asCall(invalid("the result is not of a write to the mirror's keyspace", "the Result of Put, Delete or Update"), "mirror")
+		return asCall(invalid("the result does not come from a write to the mirror's keyspace", "the Result of Put, Delete or Update"), "mirror")
 	}
 	written := &Session{}
 	if err := written.read(m.k.c.router.Topology(), answer{group: group, entry: r.entry}); err != nil {

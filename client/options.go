@@ -192,7 +192,7 @@ func (k *Keyspace) getOptions(ctx context.Context, opts []Option) (options, erro
 	switch {
 	case err != nil:
 	case o.write.set():
-		err = invalid("a read has no w, no context to follow, no condition, no TTL, no lease and no fence", "")
+		err = invalid("a read cannot have a w, a context, a condition, a TTL, a lease or a fencing token", "")
 	case o.forWatch() || o.anywhere:
 		err = invalid("a read takes no option of a watch or a restore", "")
 	}
@@ -208,7 +208,7 @@ func (k *Keyspace) writeOptions(ctx context.Context, opts []Option) (options, er
 	case o.prefer != nil || o.forWatch() || o.anywhere:
 		err = invalid("a write takes no option of a read, a watch or a restore", "")
 	case o.write.clash:
-		err = invalid("the write has two conditions or two fences", "a Txn, which takes several comparisons")
+		err = invalid("the write has two conditions or two fencing tokens", "a Txn, which takes several comparisons")
 	case o.write.leased:
 		err = k.c.checkLease(o.write.lease)
 	}
@@ -221,7 +221,7 @@ func (c *Client) checkLease(l *Lease) error {
 		return invalid("the lease is nil or has no ID", "a lease that Keyspace.Grant has returned without an error")
 	}
 	if own, its := c.router.Incarnation(), l.k.c.router.Incarnation(); own.Cluster != "" && its.Cluster != "" && own != its {
-		return invalid("the lease is of "+its.Versus(own), "a lease of the key's keyspace")
+		return invalid("the lease belongs to "+its.Versus(own), "a lease of the key's keyspace")
 	}
 	return nil
 }
@@ -254,7 +254,7 @@ func (o *writeOptions) set() bool {
 // addTo adds the options to a command, except for the fence.
 func (o *writeOptions) addTo(c *store.Command) error {
 	if c.Op == store.OpenSession {
-		return invalid("exactly-once sessions are the client's own affair", "")
+		return invalid("exactly-once sessions are managed by the client", "")
 	}
 	if o.If.Kind != store.Always {
 		if c.If.Kind != store.Always {
@@ -277,7 +277,7 @@ func (o *writeOptions) addLife(c *store.Command) error {
 		return nil
 	}
 	if c.Op != store.Put && c.Op != store.Increment || c.TTL != 0 || c.Lease != 0 {
-		return invalid(fmt.Sprintf("a TTL or a lease was given beside a %v that takes none", c.Op), "a put with one TTL or one lease, or an increment with one TTL")
+		return invalid(fmt.Sprintf("a TTL or a lease was given for a %v, which does not support it", c.Op), "a put with one TTL or one lease, or an increment with one TTL")
 	}
 	if o.lease != nil {
 		c.Lease = o.lease.id

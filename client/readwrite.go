@@ -226,7 +226,7 @@ func groupOf(ks shard.Keyspace, c store.Command, o options) (store.GroupID, erro
 		list, err := shards(ks, "", o.shard)
 		if err == nil && len(list) > 1 {
 			err = invalid(
-				fmt.Sprintf("keyspace %q has %d groups, and a lease is of one of them", ks.Name, ks.Groups),
+				fmt.Sprintf("keyspace %q has %d groups, and a lease belongs to only one of them", ks.Name, ks.Groups),
 				"the key, or the {tag}, of what will be attached to it")
 		}
 		if err != nil {
@@ -238,7 +238,7 @@ func groupOf(ks shard.Keyspace, c store.Command, o options) (store.GroupID, erro
 	case o.write.read != 0 && o.write.read != ks.ID:
 		return store.GroupID{}, &store.Error{Code: store.Conflict, Msg: "the key was read in another keyspace, or before this one was migrated or created again", Try: "read it again"}
 	case lease != nil && lease.k.name != ks.Name:
-		return store.GroupID{}, invalid(fmt.Sprintf("the lease is of keyspace %q, not of %q", lease.k.name, ks.Name), "a lease of the key's keyspace")
+		return store.GroupID{}, invalid(fmt.Sprintf("the lease belongs to keyspace %q, not %q", lease.k.name, ks.Name), "a lease of the key's keyspace")
 	case lease != nil && lease.k.replacedBy(ks):
 		return store.GroupID{}, leaseOfDeleted()
 	case lease != nil && ks.Groups > 1 && (lease.key == "" || ks.Shard(lease.key) != ks.Shard(first)):
@@ -254,7 +254,7 @@ func groupOfPrefix(ks shard.Keyspace, prefix, compared string, only *uint32) (st
 	case err != nil:
 		return store.GroupID{}, err
 	case len(list) > 1:
-		return store.GroupID{}, invalid(fmt.Sprintf("a command is of one group, the keyspace has %d", ks.Groups), "Keyspace.DeletePrefix, InGroup, or a prefix with a {tag}")
+		return store.GroupID{}, invalid(fmt.Sprintf("a command applies to one group, but the keyspace has %d", ks.Groups), "Keyspace.DeletePrefix, InGroup, or a prefix with a {tag}")
 	case compared != "" && ks.Shard(compared) != list[0]:
 		return store.GroupID{}, apart(compared, prefix)
 	}
@@ -280,9 +280,9 @@ func apart(key, other string) error {
 func shards(ks shard.Keyspace, prefix string, only *uint32) ([]uint32, error) {
 	switch {
 	case only != nil && *only >= ks.Groups:
-		return nil, invalid(fmt.Sprintf("keyspace %q has %d groups, there is no shard %d", ks.Name, ks.Groups, *only), "")
+		return nil, invalid(fmt.Sprintf("keyspace %q has %d groups, numbered from 0; there is no group %d", ks.Name, ks.Groups, *only), "")
 	case only != nil && shard.Tagged(prefix) && ks.Shard(prefix) != *only:
-		return nil, invalid(fmt.Sprintf("the keys with prefix %.60q are in shard %d, not %d", prefix, ks.Shard(prefix), *only), "")
+		return nil, invalid(fmt.Sprintf("the keys with prefix %.60q are in group %d, not %d", prefix, ks.Shard(prefix), *only), "")
 	case only != nil:
 		return []uint32{*only}, nil
 	}
@@ -297,7 +297,7 @@ func oneShard(ks shard.Keyspace, q store.Query, only *uint32) (uint32, error) {
 	list, err := shards(ks, q.Prefix, only)
 	if err == nil && len(list) > 1 {
 		err = &store.Error{
-			Code: store.Unsupported, Op: "scan", Msg: fmt.Sprintf("a page is of one group, the keyspace has %d", ks.Groups),
+			Code: store.Unsupported, Op: "scan", Msg: fmt.Sprintf("a page covers one group, but the keyspace has %d", ks.Groups),
 			Try: "Scan, which merges them, InGroup, or a prefix with a {tag}",
 		}
 	}

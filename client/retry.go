@@ -204,7 +204,7 @@ func (p progress) outcome(op *operation, node string) error {
 	if p.maybeApplied && !e.MaybeApplied() && !decided {
 		return &store.Error{
 			Code: store.Unknown, Op: e.Op, Keyspace: e.Keyspace, Group: e.Group, Node: e.Node,
-			Msg: "an earlier attempt may have arrived, and its answer did not", Cause: e,
+			Msg: "an earlier attempt got no response and may have been applied", Cause: e,
 		}
 	}
 	return asUnavailable(e)

@@ -76,8 +76,8 @@ func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
 	}
 	if k.attempts == 0 { // otherwise the error of an earlier attempt is more useful to the caller
 		k.progress.last = &store.Error{
-			Code: store.CircuitOpen, Msg: "the nodes that could serve it did not answer lately, and none was asked again",
-			Try: "again in a moment, or a look at the nodes with kvctl cluster status",
+			Code: store.CircuitOpen, Msg: "the request was not sent, because all nodes that could serve it have recently failed to respond",
+			Try: "again in a moment, or check the nodes with kvctl cluster status",
 		}
 	}
 	return failure{stage: circuitsOpen}, false
@@ -251,7 +251,7 @@ func (k *call) enter(ctx context.Context) bool {
 	}
 	k.permit.Done(health.None)
 	if !errors.Is(err, bulkhead.ErrFull) {
-		k.progress.last = store.Expired(ctx, "one of the calls in progress to end")
+		k.progress.last = store.Expired(ctx, "one of the calls in progress to finish")
 		return false
 	}
 	if told := k.c.cfg.Observe.Rejected; told != nil {

@@ -235,7 +235,7 @@ func (s *Session) absorb(branch *Session, outcome error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.tok.Merge(seen); err != nil && outcome == nil {
-		return &store.Error{Code: store.Unknown, Msg: "the session cannot remember the answer: " + err.Error()}
+		return &store.Error{Code: store.Unknown, Msg: "the session cannot record the response: " + err.Error()}
 	}
 	return outcome
 }
@@ -316,7 +316,7 @@ func (c *Client) remember(s *Session, group store.GroupID, tok []byte, r store.R
 	switch {
 	case outcome == nil:
 		if err := s.wrote(t, came); err != nil {
-			return &store.Error{Code: store.Unknown, Group: group, Msg: "the answer's entry cannot be read", Cause: err}
+			return &store.Error{Code: store.Unknown, Group: group, Msg: "the session entry in the response cannot be read", Cause: err}
 		}
 	case isDefinite(outcome):
 		if err := s.read(t, came); err != nil {

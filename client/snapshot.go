@@ -45,7 +45,7 @@ type Snapshot = backup.File
 func (k *Keyspace) Save(ctx context.Context, out io.Writer, opts ...Option) error {
 	o, err := k.c.snapshotOptions(opts)
 	if err == nil && o.anywhere {
-		err = invalid("a save goes nowhere", "client.FromAnywhere with a Restore")
+		err = invalid("FromAnywhere does not apply to saving a snapshot", "client.FromAnywhere with a Restore")
 	}
 	if err != nil {
 		return err
@@ -150,14 +150,14 @@ func (k *Keyspace) Restore(ctx context.Context, in io.ReadSeeker, opts ...Option
 // cluster it is in.
 func (k *Keyspace) savable(ctx context.Context) (ks shard.Keyspace, cluster string, err error) {
 	if k.c.cfg.At != "" {
-		return ks, "", &store.Error{Code: store.Unsupported, Msg: "a snapshot does not go through the node that calls enter at", Try: "a client without At"}
+		return ks, "", &store.Error{Code: store.Unsupported, Msg: "a snapshot needs direct connections, and cannot be forwarded by an entry node", Try: "a client without At"}
 	}
 	if ks, err = k.c.lookUp(ctx, k.name); err != nil {
 		return ks, "", err
 	}
 	if ks.Mode != store.CP {
 		return ks, "", &store.Error{
-			Code: store.Unsupported, Msg: "snapshots are only of cp keyspaces, and " + k.name + " is ap",
+			Code: store.Unsupported, Msg: "only cp keyspaces have snapshots, and " + k.name + " is ap",
 			Try: "kvctl backup, which saves and restores both modes",
 		}
 	}
@@ -225,7 +225,7 @@ func (s *saving) discard(why error) bool {
 	})
 	if !ok {
 		s.err = &store.Error{
-			Code: store.Unavailable, Op: "save", Msg: "a node broke off, and what it has sent cannot be taken back", Cause: why,
+			Code: store.Unavailable, Op: "save", Msg: "the transfer from a node was interrupted after part of the snapshot was written", Cause: why,
 			Try: "the save once more, into an empty file",
 		}
 		return false

@@ -315,7 +315,7 @@ func TestASaveIntoAStreamEndsWhereItBreaksOff(t *testing.T) {
 		var out bytes.Buffer
 		err := w.keyspace().Save(t.Context(), &out)
 		wantCode(t, err, store.Unavailable)
-		if *asked != 1 || !strings.Contains(err.Error(), "cannot be taken back") {
+		if *asked != 1 || !strings.Contains(err.Error(), "was interrupted") {
 			t.Errorf("%d nodes were asked: %v", *asked, err)
 		}
 		_, err = client.VerifySnapshot(&out)

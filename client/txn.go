@@ -29,7 +29,7 @@ func (k *Keyspace) Increment(ctx context.Context, key string, delta int64, opts 
 	}
 	sum, err := strconv.ParseInt(string(r.Value), 10, 64)
 	if err != nil {
-		err = &store.Error{Code: store.Unknown, Op: store.Increment.String(), Keyspace: k.name, Msg: "the answer's sum cannot be read", Cause: err}
+		err = &store.Error{Code: store.Unknown, Op: store.Increment.String(), Keyspace: k.name, Msg: "the sum in the response cannot be read", Cause: err}
 	}
 	return sum, resultOf(r), err
 }
@@ -116,7 +116,7 @@ type Fence struct {
 // fenced returns the command as a transaction that first checks the fence. A DeletePrefix checks it itself.
 func fenced(f Fence, c store.Command) (store.Command, error) {
 	if f.Key == "" || f.Revision == 0 {
-		return c, invalid("the fence is empty", "the Fence of a Lock or a Leadership")
+		return c, invalid("the fencing token is empty", "the Fence of a Lock or a Leadership")
 	}
 	if c.Op == store.DeletePrefix && c.Txn == nil {
 		c.Txn = &store.Txn{If: []store.Compare{CreatedAt(f.Key, f.Revision)}}
@@ -153,7 +153,7 @@ func fencedTxnOf(f Fence, c store.Command) (*store.Txn, error) {
 	case store.Transact:
 		for _, s := range c.Txn.Else {
 			if s.Op != store.Get {
-				return nil, invalid("a fenced transaction writes in its Else, which would be done without the fence, too", "a second transaction, fenced as well")
+				return nil, invalid("a fenced transaction cannot write in its Else, which also runs when the fencing token is stale", "a second transaction, fenced as well")
 			}
 		}
 		t.If = append(t.If, c.Txn.If...)
@@ -202,7 +202,7 @@ func (f Fence) txnResult(keyspace string, r store.Result) (store.Result, error) 
 func (f Fence) writeResult(keyspace string, c store.Command, r store.Result) (store.Result, error) {
 	out := store.Result{Revision: r.Revision, Entry: r.Entry, Proof: r.Proof, Lease: r.Lease, TTL: r.TTL}
 	if len(r.Steps) == 0 {
-		return out, &store.Error{Code: store.Unknown, Op: c.Name(), Keyspace: keyspace, Msg: "the answer has no steps"}
+		return out, &store.Error{Code: store.Unknown, Op: c.Name(), Keyspace: keyspace, Msg: "the response has no steps"}
 	}
 	step := r.Steps[0]
 	out.Found, out.Value, out.Replaced = step.Found, step.Value, step.Replaced
@@ -217,7 +217,7 @@ func (f Fence) writeResult(keyspace string, c store.Command, r store.Result) (st
 	}
 	return out, &store.Error{
 		Code: store.Conflict, Op: c.Name(), Keyspace: keyspace, Group: r.Proof.Group, Node: r.Proof.Node,
-		Msg: "the fence is current, but the condition on the key does not hold",
+		Msg: "the fencing token is current, but the condition on the key does not hold",
 	}
 }
 
@@ -227,7 +227,7 @@ const fencedWrite = "fenced write"
 func (f Fence) superseded(keyspace string, r store.Result) error {
 	return &store.Error{
 		Code: store.Conflict, Op: fencedWrite, Keyspace: keyspace, Group: r.Proof.Group, Node: r.Proof.Node,
-		Msg: fmt.Sprintf("fence %d is not current any more: %s is gone, and another may hold the name", f.Revision, f.Key),
+		Msg: fmt.Sprintf("fencing token %d is stale: %s no longer exists, and another client may hold the lock", f.Revision, f.Key),
 		Try: "stop, and acquire it again",
 	}
 }

@@ -205,7 +205,7 @@ func TestFenceThatIsNotCurrentIsAConflict(t *testing.T) {
 		ks := w.keyspace()
 		_, err := ks.Put(t.Context(), "{a}/x", value, client.Fenced(fence))
 		wantCode(t, err, store.Conflict)
-		if !strings.Contains(err.Error(), "fence 7 is not current") {
+		if !strings.Contains(err.Error(), "fencing token 7 is stale") {
 			t.Errorf("it does not say so: %v", err)
 		}
 		_, err = ks.Txn(t.Context(), store.Txn{Then: []store.Step{client.PutStep("{a}/x", value)}}, client.Fenced(fence))
@@ -214,7 +214,7 @@ func TestFenceThatIsNotCurrentIsAConflict(t *testing.T) {
 		steps = []store.StepResult{there, there} // the fence is, the condition is not
 		r, err := ks.CompareAndSwap(t.Context(), "{a}/x", []byte("other"), value, client.Fenced(fence))
 		wantCode(t, err, store.Conflict)
-		if strings.Contains(err.Error(), "fence 7") || string(r.Value) != "seen" || r.Revision != 6 || !r.Found {
+		if strings.Contains(err.Error(), "fencing token 7") || string(r.Value) != "seen" || r.Revision != 6 || !r.Found {
 			t.Errorf("result %+v, error %v", r, err)
 		}
 		steps = []store.StepResult{there}

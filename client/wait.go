@@ -14,7 +14,7 @@ import (
 // deadline is one round trip before the end of that wait, so that a rejection arrives in time from any distance.
 
 // errSilent ends the first attempt of a read at a node that answers nobody any more.
-var errSilent = &store.Error{Code: store.Unavailable, Msg: "it answers nobody"}
+var errSilent = &store.Error{Code: store.Unavailable, Msg: "the node has stopped responding"}
 
 // servedLocally reports whether the call is one that a node answers without asking others.
 func (k *call) servedLocally() bool { return k.op == "get" && !k.prefersLeader }

@@ -64,7 +64,7 @@ func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option
 		return nil, err
 	}
 	if q.Since != nil || o.since != nil && q.From > 0 {
-		return nil, invalid("a watch goes on behind a token, and then from no revision", "client.Since")
+		return nil, invalid("a watch can resume from a token or from a revision, but not from both", "client.Since")
 	}
 	k.recorder.Skip(k.name, "a Watch")
 	w := &Watch{k: k.forInternalUse(), session: o.session, progress: o.progress, parent: ctx}

@@ -19,11 +19,11 @@ func watched(ks shard.Keyspace, q store.WatchQuery, only *uint32) ([]uint32, err
 		if n := ks.Shard(q.Key); only == nil || *only == n {
 			return []uint32{n}, nil
 		}
-		return nil, invalid(fmt.Sprintf("the key is in shard %d, not %d", ks.Shard(q.Key), *only), "")
+		return nil, invalid(fmt.Sprintf("the key is in group %d, not %d", ks.Shard(q.Key), *only), "")
 	}
 	list, err := shards(ks, q.Prefix, only)
 	if err == nil && q.From > 0 && len(list) > 1 && ks.Mode == store.CP {
-		err = invalid(fmt.Sprintf("the watch begins at revision %d, and it is of %d groups, each with revisions of its own", q.From, len(list)),
+		err = invalid(fmt.Sprintf("the watch begins at revision %d, but it covers %d groups, and each group has its own revisions", q.From, len(list)),
 			"client.InGroup, or a prefix with a {tag}")
 	}
 	return list, err
@@ -32,7 +32,7 @@ func watched(ks shard.Keyspace, q store.WatchQuery, only *uint32) ([]uint32, err
 // watchStart returns the position in group n after which a watch starts.
 func (k *Keyspace) watchStart(ctx context.Context, ks shard.Keyspace, n uint32, q store.WatchQuery, o options) (watch.Start, error) {
 	if ks.Mode == store.CP && o.since != nil {
-		return watch.Start{}, invalid("a watch of a cp keyspace goes on at a revision", "the one behind the last that was seen, as From")
+		return watch.Start{}, invalid("a watch of a cp keyspace resumes from a revision, not from a token", "From with the last seen revision plus one")
 	}
 	group := store.GroupID{Keyspace: ks.ID, Shard: n}
 	a := access{group: group, keys: []needs.Span{needs.SpanOf(position(q))}, level: store.Causal}

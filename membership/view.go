@@ -93,7 +93,7 @@ func (h *hooks) member(n *memberlist.Node) (Member, error) {
 		return Member{}, fmt.Errorf("node %s: %w", n.Name, err)
 	}
 	if cluster != h.cfg.Cluster {
-		return Member{}, fmt.Errorf("node %s is of cluster %q, this is %q", n.Name, cluster, h.cfg.Cluster)
+		return Member{}, fmt.Errorf("node %s belongs to cluster %q, but this is %q", n.Name, cluster, h.cfg.Cluster)
 	}
 	member.Name = n.Name
 	return member, nil

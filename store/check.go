@@ -274,10 +274,10 @@ func (q WatchQuery) Check() error {
 		}
 	}
 	if n != 1 {
-		return &Error{Code: Invalid, Msg: "a watch is of one key, of a prefix, or of all"}
+		return &Error{Code: Invalid, Msg: "a watch covers one key, a prefix, or all keys"}
 	}
 	if q.From != 0 && q.Since != nil {
-		return &Error{Code: Invalid, Msg: "a watch begins at a revision, or behind an entry", Try: "a revision on cp, an entry on ap"}
+		return &Error{Code: Invalid, Msg: "a watch begins either at a revision or after an entry", Try: "a revision on cp, an entry on ap"}
 	}
 	if q.Key != "" {
 		return CheckKey(q.Key)

@@ -216,7 +216,7 @@ func AsError(err error) *Error {
 
 // Expired returns the error of a call whose context ended before anything was done for it.
 func Expired(ctx context.Context, waitedFor string) *Error {
-	return &Error{Code: Unavailable, Msg: "the deadline came while waiting for " + waitedFor, Cause: context.Cause(ctx)}
+	return &Error{Code: Unavailable, Msg: "timed out waiting for " + waitedFor, Cause: context.Cause(ctx)}
 }
 
 // Outcome is how a call ended, over all its attempts.

@@ -113,7 +113,7 @@ func (c *Cluster) close() {
 		c.t.Errorf("clienttest: %v", err)
 	}
 	if err := c.nodes.Close(); err != nil {
-		c.t.Errorf("clienttest: a node ended with an error: %v", err)
+		c.t.Errorf("clienttest: a node exited with an error: %v", err)
 	}
 }
 

@@ -177,13 +177,13 @@ func (s *called) RecvMsg(m any) error {
 func join(session *client.Session, came metadata.MD) error {
 	for _, code := range came.Get(errorKey) {
 		node := strings.Join(came.Get(errorNodeKey), ",")
-		session.JoinErr(&store.Error{Code: store.Code(code), Node: node, Msg: "the session was refused in another service"})
+		session.JoinErr(&store.Error{Code: store.Code(code), Node: node, Msg: "another service rejected the session"})
 	}
 	var err error
 	for _, tok := range came.Get(Key) {
 		if err = session.Join(tok); err != nil {
 			e := storeerr.Copy(err)
-			e.Op, e.Msg = "session", "the answer's token cannot be joined: "+e.Msg
+			e.Op, e.Msg = "session", "the token in the response cannot be merged into the session: "+e.Msg
 			return e
 		}
 	}

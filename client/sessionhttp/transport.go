@@ -58,14 +58,14 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 // join adds the token and the error of a header or a trailer to the session.
 func join(session *client.Session, h http.Header) error {
 	if code := h.Get(Error); code != "" {
-		session.JoinErr(&store.Error{Code: store.Code(code), Node: h.Get(ErrorNode), Msg: "the session was refused in another service"})
+		session.JoinErr(&store.Error{Code: store.Code(code), Node: h.Get(ErrorNode), Msg: "another service rejected the session"})
 	}
 	err := session.Join(h.Get(Header))
 	if err == nil {
 		return nil
 	}
 	e := storeerr.Copy(err)
-	e.Op, e.Msg = "session", "the answer's token cannot be joined: "+e.Msg
+	e.Op, e.Msg = "session", "the token in the response cannot be merged into the session: "+e.Msg
 	return e
 }
 

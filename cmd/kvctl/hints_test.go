@@ -59,9 +59,9 @@ func TestFenceOfAnotherKeyspaceIsNoLostLock(t *testing.T) {
 				}
 			}
 		}
-		writeAll(2, "the fence is of another keyspace, orders")
+		writeAll(2, "the fencing token belongs to another keyspace, orders")
 		err = lock.Unlock(t.Context())
-		writeAll(5, "is not current")
+		writeAll(5, "is stale")
 		return err
 	})
 	if err != nil {

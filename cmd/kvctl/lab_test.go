@@ -84,7 +84,7 @@ func TestLabRunWritesAPageOfTheRun(t *testing.T) {
 		t.Errorf("%d bytes, %v", len(page), err)
 	}
 	a, stdout, stderr = quiet(nil)
-	if status := a.execute(t.Context(), []string{"lab", "run", "causality", "--report", "", "--page", dir}); status == 0 || !strings.Contains(stderr.String(), "the page cannot be written") {
+	if status := a.execute(t.Context(), []string{"lab", "run", "causality", "--report", "", "--page", dir}); status == 0 || !strings.Contains(stderr.String(), "the HTML file cannot be written") {
 		t.Errorf("status %d\n%s%s", status, stdout, stderr)
 	}
 }

@@ -138,16 +138,16 @@ func TestVerifyRecognizesChallengesAndHomework(t *testing.T) {
 func TestChallengeCommandsRefuseBadArguments(t *testing.T) {
 	dir := t.TempDir()
 	for want, args := range map[string][]string{
-		"has no files":               {"lab", "grade", dir},
-		"absent cannot be read":      {"lab", "grade", filepath.Join(dir, "absent")},
-		"its directory must exist":   {"lab", "grade", dir, "--csv", filepath.Join(dir, "absent", "grades.csv")},
-		"a challenge cannot be read": {"lab", "grade", dir, "--challenge", filepath.Join(dir, "absent.yaml")},
-		"--challenge needs the page": {"demo", "--tour", "--challenge", "mine.yaml"},
-		"--homework needs the page":  {"demo", "--tour", "--homework", "week3.yaml"},
-		"homework cannot be read":    {"lab", "grade", dir, "--homework", filepath.Join(dir, "absent.yaml")},
-		"roster cannot be read":      {"lab", "grade", dir, "--roster", filepath.Join(dir, "absent.csv")},
-		"--encoding needs --roster":  {"lab", "grade", dir, "--encoding", "macintosh"},
-		"exclude each other":         {"lab", "grade", dir, "--homework", "week3.yaml", "--challenge", "mine.yaml"},
+		"has no files":                 {"lab", "grade", dir},
+		"absent cannot be read":        {"lab", "grade", filepath.Join(dir, "absent")},
+		"its directory must exist":     {"lab", "grade", dir, "--csv", filepath.Join(dir, "absent", "grades.csv")},
+		"a challenge cannot be read":   {"lab", "grade", dir, "--challenge", filepath.Join(dir, "absent.yaml")},
+		"--challenge needs the web UI": {"demo", "--tour", "--challenge", "mine.yaml"},
+		"--homework needs the web UI":  {"demo", "--tour", "--homework", "week3.yaml"},
+		"homework cannot be read":      {"lab", "grade", dir, "--homework", filepath.Join(dir, "absent.yaml")},
+		"roster cannot be read":        {"lab", "grade", dir, "--roster", filepath.Join(dir, "absent.csv")},
+		"--encoding needs --roster":    {"lab", "grade", dir, "--encoding", "macintosh"},
+		"exclude each other":           {"lab", "grade", dir, "--homework", "week3.yaml", "--challenge", "mine.yaml"},
 	} {
 		a, _, stderr := quiet(nil)
 		if status := a.execute(t.Context(), args); status == 0 || !strings.Contains(stderr.String(), want) {

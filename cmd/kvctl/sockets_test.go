@@ -107,12 +107,12 @@ func TestStrangerIsNotTakenForAMember(t *testing.T) {
 	awaitKvctl(t, stranger.Addr(), "keyspace create orders --mode cp --replicas 1", "orders")
 
 	const taken = `its address is taken by node "n3" of cluster `
-	if status, said := awaitKvctl(t, seeds, "doctor", "n3 does not answer: "+taken); status != 7 {
+	if status, said := awaitKvctl(t, seeds, "doctor", "n3 does not respond: "+taken); status != 7 {
 		t.Errorf("status %d\n%s", status, said)
 	}
 	awaitKvctl(t, seeds, "node drain n3", taken)
 	awaitKvctl(t, seeds, "put orders/k lost --at n3", taken)
-	awaitKvctl(t, nodes[0].Addr()+","+stranger.Addr(), "node drain n3", "the seeds are of different clusters")
+	awaitKvctl(t, nodes[0].Addr()+","+stranger.Addr(), "node drain n3", "the seeds belong to different clusters")
 	if items, err := stranger.Peek("orders", "k"); stranger.Health().Draining || len(items) > 0 || err != nil {
 		t.Errorf("the stranger is drained: %v, and has %v; %v", stranger.Health().Draining, items, err)
 	}

@@ -123,7 +123,7 @@ func TestClientBehindATunnelIsToldWhichAddressItNeeds(t *testing.T) {
 	if _, said := awaitKvctl(t, seed, "put orders/k new", "the leader "+leader); !strings.Contains(said, "--at NODE") {
 		t.Error(said)
 	}
-	awaitKvctl(t, seed, "keyspace delete orders --yes", "no node answers at its own address: n1 at 127.0.0.1:")
+	awaitKvctl(t, seed, "keyspace delete orders --yes", "no node responds at its own address: n1 at 127.0.0.1:")
 	awaitKvctl(t, seed, "put orders/k new --at "+follower, "ok")
 
 	awaitPut(t, openClient(t, client.Config{Seeds: []string{seed}}), "the leader "+leader)

@@ -110,7 +110,7 @@ func (s Step) String() string {
 		words := slices.DeleteFunc(slices.Clone(s.Args), func(arg string) bool { return arg == "--yes" })
 		text = "kvctl " + strings.Join(words, " ")
 	case s.Action == MakeRoom:
-		text = "make room there"
+		text = "free disk space there"
 	case len(s.Nodes) == 0:
 		text = "bring back the nodes that are down"
 	default:

@@ -122,7 +122,7 @@ func (r *Reader) end() error {
 // damaged converts an unexpected end of the stream to ErrDamaged.
 func damaged(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("%w: it ends too early", ErrDamaged)
+		return fmt.Errorf("%w: it is truncated", ErrDamaged)
 	}
 	return err
 }

@@ -130,7 +130,7 @@ func (f *File) add(h *logpb.SnapshotHeader) error {
 	}
 	switch {
 	case h.Cluster != f.Cluster || h.Name != f.Keyspace:
-		return fmt.Errorf("%w: it is of keyspace %q of cluster %.8s, the file is of %q of %.8s", ErrDamaged, h.Name, h.Cluster, f.Keyspace, f.Cluster)
+		return fmt.Errorf("%w: it belongs to keyspace %q of cluster %.8s, but the file belongs to %q of %.8s", ErrDamaged, h.Name, h.Cluster, f.Keyspace, f.Cluster)
 	case int(h.Shard) != len(f.Groups):
 		return fmt.Errorf("%w: it holds group %d", ErrDamaged, h.Shard)
 	}

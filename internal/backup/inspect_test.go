@@ -76,7 +76,7 @@ func TestInspectSaysWhatIsDamagedAndWhere(t *testing.T) {
 		file []byte
 		want string
 	}{
-		"an empty file":            {nil, "it ends too early"},
+		"an empty file":            {nil, "it is truncated"},
 		"no groups":                {file(t), `with "0" groups`},
 		"a group less":             {append(bytes.Clone(sound), file(t, sound, group(t, header(1)))[len(sound)+len(group(t, header(1))):]...), `with "2" groups, and has 1`},
 		"no end":                   {sound, "group 1, from byte"},
@@ -85,7 +85,7 @@ func TestInspectSaysWhatIsDamagedAndWhere(t *testing.T) {
 		"a file that is no backup": {[]byte("hello, world"), "group 0, from byte 0"},
 		"a length beyond 64 bits":  {bytes.Repeat([]byte{0xff}, 12), "the length of a part"},
 		"a group twice":            {file(t, sound, sound), "it holds group 0"},
-		"another keyspace":         {file(t, sound, group(t, other)), `of keyspace "carts"`},
+		"another keyspace":         {file(t, sound, group(t, other)), `belongs to keyspace "carts"`},
 		"a format of the future":   {group(t, newer), "format 3, this release reads 2"},
 		"no header":                {stream(t), "without a header"},
 		"a header of nothing":      {stream(t, ""), "format 0"},

@@ -245,7 +245,7 @@ func (a *Account) evict() bool {
 // dropped, because there was no memory for it.
 func Refused() *store.Error {
 	return &store.Error{
-		Code: store.Overloaded, Msg: "the node has no memory for this request or its answer",
+		Code: store.Overloaded, Msg: "the node has no memory for this request or its response",
 		Try: "again in a moment, or fewer large requests at a time", RetryAfter: 100 * time.Millisecond,
 	}
 }
@@ -253,7 +253,7 @@ func Refused() *store.Error {
 // Dropped returns the error that replaces the answer to a write if there is no memory for the answer.
 func Dropped() *store.Error {
 	return &store.Error{
-		Code: store.Unknown, Msg: "the node has no memory for the answer, and the write may have been applied",
+		Code: store.Unknown, Msg: "the node has no memory for the response, and the write may have been applied",
 		Try: "a read, which shows whether it was applied",
 	}
 }

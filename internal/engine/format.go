@@ -37,7 +37,7 @@ func checkFormat(fs vfs.FS, dir string) error {
 		e.Msg = fmt.Sprintf("a newer release has written the data directory: its format is %d, this release reads up to %d", has, pebble.FormatNewest)
 		e.Try = "start the release that ran here last, or a newer one"
 	case has < pebble.FormatMinSupported:
-		e.Msg = fmt.Sprintf("the data directory is of an old release: its format is %d, this release reads %d and later", has, pebble.FormatMinSupported)
+		e.Msg = fmt.Sprintf("the data directory was written by an old release: its format is %d, this release reads %d and later", has, pebble.FormatMinSupported)
 		e.Try = "start a release in between once, which converts it"
 	default:
 		return nil

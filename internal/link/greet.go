@@ -87,7 +87,7 @@ func (s *sockets) sendPreface(ctx context.Context, raw net.Conn, p preface, secu
 		err = cmp.Or(s.endpoint.checkCluster(p.to, with, false), err)
 	}
 	if err != nil {
-		return nil, presence{}, fmt.Errorf("%s did not answer as node %s: %w", raw.RemoteAddr(), p.to, err)
+		return nil, presence{}, fmt.Errorf("%s did not identify itself as node %s: %w", raw.RemoteAddr(), p.to, err)
 	}
 	with.told = own.cluster
 	return sock, with, nil

@@ -89,7 +89,7 @@ func (s *sockets) history(ctx context.Context, node, address string, run uint64)
 	}
 	defer sock.Close()
 	if with.Run != run {
-		return history{}, errors.New("link: another process of the node answers now")
+		return history{}, errors.New("link: another process now responds for the node")
 	}
 	_ = sock.SetReadDeadline(time.Now().Add(greetTimeout))
 	h, err := readHistory(sock)

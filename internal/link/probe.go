@@ -36,9 +36,9 @@ func (c Cause) Describe() string {
 	case Certificate:
 		return "the certificate is not accepted"
 	case Stranger:
-		return "what listens there does not answer as that node"
+		return "the server at that address does not identify itself as that node"
 	case NoPackets:
-		return "UDP packets get no answer"
+		return "UDP packets get no response"
 	}
 	return fmt.Sprintf("%.40q", string(c)) // of a later release
 }

@@ -370,7 +370,7 @@ func FromResult(r *kvpb.WriteResponse) (store.Result, error) {
 	case r.GetError() != nil:
 		return result, FromError(r.GetError())
 	case err != nil:
-		return result, &store.Error{Code: store.Unknown, Msg: "the answer cannot be read", Cause: err}
+		return result, &store.Error{Code: store.Unknown, Msg: "the response cannot be read", Cause: err}
 	}
 	return result, nil
 }

@@ -167,7 +167,7 @@ func FromStatus(err error) error {
 	if s.Code() == codes.Unimplemented {
 		return &store.Error{Code: store.Unsupported, Msg: "the node does not have this call", Cause: err}
 	}
-	return &store.Error{Code: store.Unknown, Msg: "no answer came back", Cause: err}
+	return &store.Error{Code: store.Unknown, Msg: "no response was received", Cause: err}
 }
 
 // Carried returns the error in the details of a status; nil if there is none.

@@ -171,7 +171,7 @@ func (g *guard) GetRequestMetadata(ctx context.Context, _ ...string) (map[string
 	answered := conn.answered.Load()
 	if answered == nil {
 		g.unnamed = true
-		return nil, Status(&store.Error{Code: store.Unavailable, Msg: "the connection ends before a call can be sent"})
+		return nil, Status(&store.Error{Code: store.Unavailable, Msg: "the connection was closed before a call could be sent"})
 	}
 	if g.stranger = g.expected().check(*answered); g.stranger != nil {
 		_ = conn.Close() // the next call dials again, because the member may have a new address

@@ -94,7 +94,7 @@ const maxAtRisk = 5
 func (r Redundancy) Advice(node string, remove advice.Advice) advice.Advice {
 	switch {
 	case !r.checked:
-		return advice.Format("keep the directory of %s: no node that answers can tell whether others have its data", node)
+		return advice.Format("keep the directory of %s: no reachable node can tell whether others have its data", node)
 	case r.Safe() && r.ap:
 		return advice.Format("%v (the others have its data, but ap writes that only %s has acknowledged may be lost)", remove, node)
 	case r.Safe():
@@ -113,5 +113,5 @@ func (r Redundancy) Advice(node string, remove advice.Advice) advice.Advice {
 
 // AdviceIfGone is the Advice for a node that does not answer, and may come back.
 func (r Redundancy) AdviceIfGone(node string) advice.Advice {
-	return r.Advice(node, advice.Format("if it is gone for good, %v", advice.RemoveDead(node).IfGone(node)))
+	return r.Advice(node, advice.Format("if it is permanently lost, %v", advice.RemoveDead(node).IfGone(node)))
 }

@@ -29,10 +29,10 @@ func ParseIncarnation(s string) (_ Incarnation, ok bool) {
 	return Incarnation{cluster, epoch}, err == nil
 }
 
-// Versus says how i differs from the expected incarnation, as in "the node is of ...".
+// Versus says how i differs from the expected incarnation, as in "the node belongs to ...".
 func (i Incarnation) Versus(expected Incarnation) string {
 	if i.Cluster == expected.Cluster {
-		return fmt.Sprintf("epoch %d of cluster %.8s, and not of epoch %d", i.Epoch, i.Cluster, expected.Epoch)
+		return fmt.Sprintf("epoch %d of cluster %.8s, not epoch %d", i.Epoch, i.Cluster, expected.Epoch)
 	}
-	return fmt.Sprintf("cluster %.8s, and not of %.8s", i.Cluster, expected.Cluster)
+	return fmt.Sprintf("cluster %.8s, not %.8s", i.Cluster, expected.Cluster)
 }

@@ -174,7 +174,7 @@ func (c Config) validate() error {
 	case c.Peers == nil && len(members) > 1:
 		return invalid("there is no way to the other members")
 	case c.Policy < store.LWW || c.Policy > store.Map:
-		return invalid("%s is no conflict policy", c.Policy)
+		return invalid("%s is not a conflict policy", c.Policy)
 	case c.W > store.WAll:
 		return invalid("%s says nothing", c.W)
 	case c.Durability > store.Memory:

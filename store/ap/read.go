@@ -142,7 +142,7 @@ func (r *Replica) needs(q store.Query) (codec.Need, error) {
 		return codec.DecodeNeed(q.After)
 	case store.Strong:
 		return codec.Need{}, &store.Error{
-			Code: store.LevelUnsupported, Msg: "an ap keyspace has no strong reads: every side of a cut takes writes",
+			Code: store.LevelUnsupported, Msg: "an ap keyspace has no strong reads: every side of a network partition accepts writes",
 			Try: hint.NoStrongReads.Try(),
 		}
 	}
@@ -249,9 +249,9 @@ func (r *Replica) tooStale(ctx context.Context, began time.Time, bound time.Dura
 	}
 	peer, age, ok := r.tracker.Fresh.Oldest(began, vector)
 	if ok {
-		e.Msg = fmt.Sprintf("member %s was last heard %v before the read began, the bound is %v", peer, age.Round(time.Millisecond), bound)
+		e.Msg = fmt.Sprintf("member %s last responded %v before the read began, the bound is %v", peer, age.Round(time.Millisecond), bound)
 	} else {
-		e.Msg = fmt.Sprintf("member %s was not heard since this replica started or this node's clock was set back, and the bound is %v", peer, bound)
+		e.Msg = fmt.Sprintf("member %s has not responded since this replica started or this node's clock jumped backwards, and the bound is %v", peer, bound)
 	}
 	return e
 }
@@ -332,7 +332,7 @@ func sinceOf(q store.WatchQuery) (since codec.Need, given bool, err error) {
 	case q.From > 1:
 		return since, false, &store.Error{
 			Code: store.Invalid, Msg: fmt.Sprintf("the watch begins at revision %d, and an ap keyspace has no revisions", q.From),
-			Try: "behind an entry that was read or watched, or from 1: all that the log holds",
+			Try: "to resume after an earlier read or watch, or from 1 for the whole log",
 		}
 	}
 	return since, q.From == 1, nil

@@ -165,7 +165,7 @@ func (r *Replica) check(c store.Command) error {
 		return &store.Error{Code: store.Unsupported, Msg: "on an ap keyspace a TTL belongs to the value of one put: no write keeps it, and an increment has none", Try: "a cp keyspace"}
 	case c.If.Kind != store.Always:
 		return &store.Error{
-			Code: store.Unsupported, Msg: "an ap keyspace has no conditional writes: each side of a cut would grant them",
+			Code: store.Unsupported, Msg: "an ap keyspace has no conditional writes: they could succeed on both sides of a network partition",
 			Try: "a cp keyspace, or a put with the context of a read",
 		}
 	case c.W > store.WAll:
@@ -234,7 +234,7 @@ func suits(p store.Policy, c store.Command) error {
 	case c.Op == store.Increment && p != store.Counter:
 		return unsupported("a keyspace with the policy "+p.String()+" has no increments", hint.NeedsCounter.Try())
 	case c.Op == store.Put && p == store.Counter:
-		return unsupported("a counter is not put: a put would undo increments that nobody has seen", "an increment, also a negative one; or a delete, then an increment")
+		return unsupported("a counter does not support put, which would undo concurrent increments", "an increment, which may be negative; or a delete, then an increment")
 	case c.Field != "" && !p.Fields():
 		return unsupported("a keyspace with the policy "+p.String()+" has no members or fields", hint.NeedsSetOrMap.Try())
 	case c.Op == store.Put && c.Field == "" && p == store.Set:

@@ -136,7 +136,7 @@ func (r *Replica) force(epoch uint64) (Held, error) {
 		return Held{}, err
 	case before.Index == 0 || !before.CaughtUp:
 		return Held{}, r.opError(&store.Error{
-			Code: store.Unavailable, Msg: fmt.Sprintf("%s joined the group and never caught up, so it has no state to go on with", r.cfg.Node),
+			Code: store.Unavailable, Msg: fmt.Sprintf("%s joined the group and never caught up, so it has no state to recover from", r.cfg.Node),
 			Try: "another member of the group, or a snapshot",
 		}, "recover")
 	}
@@ -173,7 +173,7 @@ func (r *Replica) checkForced() error {
 	forcing, err := r.machine.Flag(kvstate.Forcing)
 	if forcing {
 		err = &store.Error{
-			Code: store.Invalid, Group: r.cfg.Group, Msg: "the group was being forced to go on with this member alone, and that was not completed",
+			Code: store.Invalid, Group: r.cfg.Group, Msg: "a forced recovery of the group from this member was interrupted",
 			Try: "the same command of recovery once more",
 		}
 	}

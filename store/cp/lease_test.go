@@ -193,9 +193,9 @@ func TestARefusalForALeaseSaysWhatHelps(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		for want, command := range map[string]store.Command{
-			"a new lease, and its keys put again":                    {Op: store.KeepAlive, Lease: 9},
-			"nothing, if it was granted in this group: it has ended": {Op: store.Revoke, Lease: 9},
-			"a new lease, granted in the group of the key":           {Op: store.Put, Key: "k", Lease: 9},
+			"a new lease, and its keys put again":                                     {Op: store.KeepAlive, Lease: 9},
+			"nothing, if it was granted in this group: it has expired or was revoked": {Op: store.Revoke, Lease: 9},
+			"a new lease, granted in the group of the key":                            {Op: store.Put, Key: "k", Lease: 9},
 		} {
 			if _, err := c.write(command); !errors.Is(err, store.NotFound) || store.AsError(err).Try != want {
 				t.Errorf("%v: %v, try: %s", command.Op, err, store.AsError(err).Try)

@@ -273,7 +273,7 @@ func seenIn(e store.Entry) (seen, error) {
 	}
 	for _, c := range components {
 		if c.ID >= token.MaxEpoch {
-			return seen{}, &store.Error{Code: store.TokenMismatch, Msg: "the session's entry for this group is not of a cp keyspace", Try: "a new session"}
+			return seen{}, &store.Error{Code: store.TokenMismatch, Msg: "the session's entry for this group does not belong to a cp keyspace", Try: "a new session"}
 		}
 	}
 	if len(components) > 1 {
@@ -285,7 +285,7 @@ func seenIn(e store.Entry) (seen, error) {
 func anotherEpoch(from, to uint64) *store.Error {
 	return &store.Error{
 		Code: store.TokenMismatch,
-		Msg:  fmt.Sprintf("the group was restored since the session saw it: the session is of epoch %d, the group in %d", from, to),
+		Msg:  fmt.Sprintf("the group was restored since the session saw it: the session is from epoch %d, and the group is in epoch %d", from, to),
 		Try:  "a new session",
 	}
 }

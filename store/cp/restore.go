@@ -101,7 +101,7 @@ func (s *staging) propose(ctx context.Context, piece *logpb.Restore) error {
 		}
 	}
 	if e := store.AsError(err); e != nil && e.MaybeApplied() && piece.State == nil {
-		return &store.Error{Code: store.Unavailable, Msg: "the restore came to a halt", Cause: err}
+		return &store.Error{Code: store.Unavailable, Msg: "the restore stalled", Cause: err}
 	}
 	s.answer = answer
 	return err

@@ -37,7 +37,7 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (store.Changes,
 		return nil, err
 	}
 	if q.Since != nil {
-		return nil, &store.Error{Code: store.Invalid, Msg: "a watch of a cp keyspace goes on behind a revision, not an entry", Try: "from the revision behind the last that was seen"}
+		return nil, &store.Error{Code: store.Invalid, Msg: "a watch of a cp keyspace resumes from a revision, not from a token", Try: "from the last seen revision plus one"}
 	}
 	ctx, cancel := context.WithTimeout(ctx, watchOpen)
 	defer cancel()
@@ -114,14 +114,14 @@ func (f *freshness) watchLimit() time.Duration { return watchProofs * f.every }
 
 func (f *freshness) noProof() *store.Error {
 	return &store.Error{
-		Code: store.Unavailable, Msg: fmt.Sprintf("this replica has had no proof for %v that it hears of changes", f.watchLimit()), Try: "another node",
+		Code: store.Unavailable, Msg: fmt.Sprintf("this replica has been unable to confirm for %v that it receives changes", f.watchLimit()), Try: "another node",
 	}
 }
 
 func compacted(from, oldest uint64) error {
 	return &store.Error{
 		Code: store.Compacted, Msg: fmt.Sprintf("the changes of revision %d are not kept any more", from),
-		Cause: &token.Gap{Revision: oldest - 1}, Try: "read what there is now, and watch from behind its revision",
+		Cause: &token.Gap{Revision: oldest - 1}, Try: "read the current state, and watch from its revision plus one",
 	}
 }
 
@@ -130,7 +130,7 @@ func compacted(from, oldest uint64) error {
 func deletedWithoutEvents(revision uint64) error {
 	return &store.Error{
 		Code: store.Compacted, Msg: fmt.Sprintf("revision %d has deleted a prefix with too many keys to list them", revision),
-		Cause: &token.Gap{Revision: revision}, Try: "read what there is now, and watch from behind its revision",
+		Cause: &token.Gap{Revision: revision}, Try: "read the current state, and watch from its revision plus one",
 	}
 }
 
@@ -181,7 +181,7 @@ func (c *cursor) Read(f feed.Filter, until uint64) ([]store.Change, <-chan struc
 		return nil, nil, c.stopping()
 	case v.Epoch != c.epoch:
 		return nil, nil, &store.Error{
-			Code: store.Compacted, Msg: "the group was restored from a snapshot", Try: "read what there is now, and watch from behind its revision",
+			Code: store.Compacted, Msg: "the group was restored from a snapshot", Try: "read the current state, and watch from its revision plus one",
 		}
 	case c.next > v.Revision:
 		return nil, v.Next, nil

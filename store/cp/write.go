@@ -249,11 +249,11 @@ func tryFor(c store.Command, code store.Code) string {
 	case code == store.NotFound && c.Op == store.KeepAlive:
 		return "a new lease, and its keys put again"
 	case code == store.NotFound && c.Op == store.Revoke:
-		return "nothing, if it was granted in this group: it has ended"
+		return "nothing, if it was granted in this group: it has expired or was revoked"
 	case code == store.NotFound:
 		return "a new lease, granted in the group of the key"
 	case code == store.QuotaExceeded && (c.TTL > 0 || c.Txn != nil && slices.ContainsFunc(slices.Concat(c.Txn.Then, c.Txn.Else), hasTTL)):
-		return "one lease for several keys, or a revoke of those that nobody needs"
+		return "one lease for several keys, or revoke unused leases"
 	case code == store.QuotaExceeded:
 		return "a second lease for the other keys"
 	}

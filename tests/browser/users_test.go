@@ -54,8 +54,8 @@ func TestBrowserOfAUserShowsOnePrefix(t *testing.T) {
 		}
 	}
 	browsertest.Evaluate[string](tab, `location.hash = "#keys/keyspace=orders&prefix=us/&key=us/1"`)
-	shows("#key-list-note", "alice has no right to read")
-	if seen += shows("#key-problem", "alice has no right to read"); strings.Contains(seen, "secret") {
+	shows("#key-list-note", "alice has no permission to read")
+	if seen += shows("#key-problem", "alice has no permission to read"); strings.Contains(seen, "secret") {
 		t.Errorf("alice sees %s", seen)
 	}
 }

@@ -92,7 +92,7 @@ func TestOnlyThoseWithCertificatesAreLetIn(t *testing.T) {
 
 	// The files are replaced while the node runs.
 	kv(0, "cert", "node", "n1", "--ca", in("ca"), "--out", in("n1"), "--days", "10")
-	for deadline := time.Now().Add(30 * time.Second); !strings.Contains(kv(0, append(alice, "cluster", "status")...), "the certificate ends on"); {
+	for deadline := time.Now().Add(30 * time.Second); !strings.Contains(kv(0, append(alice, "cluster", "status")...), "the certificate expires on"); {
 		if time.Now().After(deadline) {
 			t.Fatal("nobody is told that the certificate ends soon")
 		}

@@ -21,7 +21,7 @@ func TestHTTPSectionRuns(t *testing.T) {
 func TestGRPCSectionRuns(t *testing.T) {
 	t.Parallel()
 	runSection(t, "gRPC", []string{"grpcurl"},
-		"rpc Watch (", `"values": [ "cGFpZA==" ]`, `"events": [ { "key": "eu/42", "value": "cGFpZA=="`, "alice has no right to read orders/us/1")
+		"rpc Watch (", `"values": [ "cGFpZA==" ]`, `"events": [ { "key": "eu/42", "value": "cGFpZA=="`, "alice has no permission to read orders/us/1")
 }
 
 // runSection runs the blocks of a section of docs/other-languages.md, and skips the test if one of the programs is

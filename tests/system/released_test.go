@@ -203,7 +203,7 @@ func upgradeWhileInUse(t *testing.T, past past) {
 		t.Errorf("after the released snapshot was restored, orders/kept is %q", got)
 	}
 	if outdated {
-		fails(t, home, "the joining node is of an earlier release", released, "cluster", "add")
+		fails(t, home, "the joining node runs an earlier release", released, "cluster", "add")
 	} else {
 		before("cluster", "add")
 	}

@@ -47,7 +47,7 @@ func TestCommandsRotateTheGossipKeyAndTheCA(t *testing.T) {
 	}
 
 	stops["n3"]()
-	if _, progress := kv(4, append(rotate, "--timeout", "5s")...); !strings.Contains(progress, "waiting: n3 does not answer") || !strings.Contains(progress, "not completely replaced yet: n3") {
+	if _, progress := kv(4, append(rotate, "--timeout", "5s")...); !strings.Contains(progress, "waiting: n3 does not respond") || !strings.Contains(progress, "not completely replaced yet: n3") {
 		t.Errorf("without n3 kvctl says %s", progress)
 	}
 	startNode(t, nodes["n3"]...)

@@ -45,7 +45,7 @@ func TestSecuringPageRuns(t *testing.T) {
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "PATH="+strings.Join([]string{dir, filepath.Dir(kvctl(t)), os.Getenv("PATH")}, ":"), "KV_HOME="+dir)
 	out, err := cmd.CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "alice has no right to read orders/us/1") {
+	if err != nil || !strings.Contains(string(out), "alice has no permission to read orders/us/1") {
 		t.Fatalf("%d blocks: %v\n%s", len(blocks), err, out)
 	}
 	var load struct {

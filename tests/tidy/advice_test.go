@@ -11,7 +11,7 @@ import (
 
 // stepWords matches the words of a step that an operator can take. A command with a placeholder or --help is an
 // example, and a command that only shows something is no step.
-var stepWords = regexp.MustCompile(`\b(bring (\S+ ){0,3}back|make room|free space(,| there)|restart the (others|member))|` +
+var stepWords = regexp.MustCompile(`\b(bring (\S+ ){0,3}back|make room|free (disk )?space(,| there)|restart the (others|member))|` +
 	`kvctl (node (restart|resume)|net heal|cluster (add|remove|recover|upgrade|balance resume)|keyspace (alter|recover))( |,|;|"|$)`)
 
 // example matches a command that is given to show its form.

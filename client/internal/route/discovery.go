@@ -122,7 +122,7 @@ func (d *Discovery) checkListed(keyspace string) error {
 	if _, ok := d.router.Topology().Keyspace(keyspace); ok {
 		return nil
 	}
-	return &store.Error{Code: store.Unavailable, Keyspace: keyspace, Msg: "the node that answered knows the keyspace, but lags behind", Cause: errLagging}
+	return &store.Error{Code: store.Unavailable, Keyspace: keyspace, Msg: "the node that responded knows the keyspace, but lags behind", Cause: errLagging}
 }
 
 // failedFetch is a fetch of the topology that no node answered. Callers that waited for it
@@ -299,7 +299,7 @@ func (d *Discovery) noteOtherCluster(e transport.Endpoint, other shard.Topology)
 	if d.takeover.note(addr, other.Node, own, d.seeds) {
 		d.replaced(&store.Error{
 			Code: store.ClusterReplaced,
-			Msg: fmt.Sprintf("no node of the client's cluster answers, and the node at %s is of %s",
+			Msg: fmt.Sprintf("no node of the client's cluster responds, and the node at %s belongs to %s",
 				addr, other.Incarnation().Versus(own.Incarnation())),
 			Try: "a new client or a restart of the program, without the sessions, locks and watch positions of before",
 		})

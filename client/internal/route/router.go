@@ -126,7 +126,7 @@ func (r *Router) learn(t shard.Topology) error {
 	}
 	if t.Incarnation() != want {
 		return OtherClusterError{&store.Error{
-			Code: store.Unavailable, Node: t.Node, Msg: "the node is of " + t.Incarnation().Versus(want),
+			Code: store.Unavailable, Node: t.Node, Msg: "the node belongs to " + t.Incarnation().Versus(want),
 			Try: hint.SeedsOfOneCluster.For(hint.Go),
 		}}
 	}

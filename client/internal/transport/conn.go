@@ -119,7 +119,7 @@ func largePage(r *kvpb.ReadRequest) bool {
 	return r.GetLimit() > 0 && (!r.GetKeysOnly() || r.GetPage() != "")
 }
 
-var errStreamEnds = errors.New("the stream ends as soon as it is opened")
+var errStreamEnds = errors.New("the stream was closed as soon as it was opened")
 
 // exchange sends a read or a write, and decodes the answer into response. The requests of a connection
 // share one stream, which costs less than a unary call for each. Large requests, and requests with
@@ -161,7 +161,7 @@ func (cc *Conn) exchange(ctx context.Context, w *Wait, request proto.Message, re
 		return got.Reach, protocol.FromStatus(got.Err)
 	case got.Frame.Kind != want:
 		got.Frame.Free()
-		return Unanswered, &store.Error{Code: store.Unknown, Msg: "the answer is not one to the request"}
+		return Unanswered, &store.Error{Code: store.Unknown, Msg: "the response does not match the request"}
 	}
 	if err := got.Frame.Open(response); err != nil {
 		return Unanswered, protocol.FromStatus(err)

@@ -197,7 +197,7 @@ func (w wire) Write(b []byte) (int, error) {
 }
 
 // ErrNoNode is the reason when a dial succeeds and no connection is established.
-var ErrNoNode = errors.New("what listens there did not answer as a node does")
+var ErrNoNode = errors.New("the server at that address did not respond like a dialkv node")
 
 // Ready returns an established connection. After an error nothing was sent.
 func (p *Pool) Ready(ctx context.Context, e Endpoint) (*Conn, error) {

@@ -61,7 +61,7 @@ func (s *stream) receive(m proto.Message) error {
 	defer s.quiet.Stop()
 	switch err := s.RecvMsg(m); {
 	case errors.Is(err, io.EOF):
-		return &store.Error{Code: store.Unavailable, Op: "watch", Msg: "the node ended the watch without a word"}
+		return &store.Error{Code: store.Unavailable, Op: "watch", Msg: "the node closed the watch without giving a reason"}
 	case err != nil:
 		return protocol.FromStatus(err)
 	}

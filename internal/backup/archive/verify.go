@@ -76,7 +76,7 @@ func (v *verifier) readMagic() error {
 	case err != nil && err != io.EOF && err != io.ErrUnexpectedEOF:
 		return err
 	case strings.HasPrefix(magic, got):
-		return fmt.Errorf("%w: it ends after %d bytes", backup.ErrDamaged, n)
+		return fmt.Errorf("%w: it is truncated after %d bytes", backup.ErrDamaged, n)
 	case strings.HasPrefix(got, magicPrefix):
 		return ErrVersion
 	}

@@ -74,7 +74,7 @@ func (w Watched) Handler() http.Handler {
 	mux.HandleFunc("GET /readyz", func(out http.ResponseWriter, r *http.Request) { readyz(out, r, w.Health()) })
 	mux.HandleFunc("GET /readyz/ap", func(out http.ResponseWriter, r *http.Request) { readyz(out, r, w.APHealth()) })
 	mux.HandleFunc("GET /{$}", func(out http.ResponseWriter, _ *http.Request) {
-		text(out, http.StatusOK, "/livez      this process answers\n/readyz     this node serves; if not, why (?format=json)\n"+
+		text(out, http.StatusOK, "/livez      this process responds\n/readyz     this node serves; if not, why (?format=json)\n"+
 			"/readyz/ap  the same for ap keyspaces only\n/metrics    for Prometheus\n")
 	})
 	if w.Profiles != nil {

@@ -44,7 +44,7 @@ func (h Hosts) Refuse(header string) error {
 		return nil
 	}
 	return &store.Error{
-		Code: store.Denied, Msg: fmt.Sprintf("this server is not called %.80q", header),
+		Code: store.Denied, Msg: fmt.Sprintf("this server does not accept the host name %.80q", header),
 		Try: "an IP address or localhost, or a node that was started with kvnode --http-hosts NAME",
 	}
 }

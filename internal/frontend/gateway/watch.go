@@ -40,7 +40,7 @@ func (s *Service) watch(k *client.Keyspace, session *client.Session, r *kvpb.Wat
 		s.watches.Add(-1)
 		return &store.Error{
 			Code: store.Overloaded, Op: "watch", RetryAfter: time.Second,
-			Msg: fmt.Sprintf("%d watches enter by this node, which is the limit", maxWatches), Try: "another node, or fewer watches of larger ranges",
+			Msg: fmt.Sprintf("%d watches are open through this node, which is the limit", maxWatches), Try: "another node, or fewer watches of larger ranges",
 		}
 	}
 	defer s.watches.Add(-1)

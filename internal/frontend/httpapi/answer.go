@@ -94,8 +94,8 @@ var hints = map[store.Code]string{
 	store.SessionUnreachable: "another node, or Kv-Level: eventual",
 	store.TooStale:           "another node, or a longer bound",
 	store.TooLarge:           "a smaller key or value",
-	store.QuotaExceeded:      "to end leases, or delete keys, that are not needed",
-	store.Denied:             "a user to whom kvctl role grant has given the right",
+	store.QuotaExceeded:      "to revoke leases, or delete keys, that are not needed",
+	store.Denied:             "a user who has this permission; see kvctl role grant",
 	store.Unauthenticated:    "a certificate, or Authorization: Bearer with a token of kvctl user token NAME",
 	store.Corrupt:            "another node; the log of this one says what is damaged",
 }

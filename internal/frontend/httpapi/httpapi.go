@@ -175,7 +175,7 @@ func allowedMethods(methods map[string]handler) string {
 // need no certificate and no token, the Host header must name this node: see gateway.Hosts.
 func (c *call) enter() error {
 	if err := c.api.crossing.Check(c.Request); err != nil {
-		return &store.Error{Code: store.Denied, Msg: "the request comes from another site's page", Try: "a program that is no browser"}
+		return &store.Error{Code: store.Denied, Msg: "the request comes from another site's page", Try: "a client other than a browser"}
 	}
 	token, err := c.token()
 	if err != nil {

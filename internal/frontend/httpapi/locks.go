@@ -60,7 +60,7 @@ func (c *call) acquire(ttl time.Duration, waitText string) (*client.Lock, error)
 	wait, err := time.ParseDuration(waitText)
 	switch {
 	case err != nil || wait < 0 || wait > maxLockWait:
-		return nil, invalid(`"wait": "30s"`, "wait: %.40q is no duration of up to %v", waitText, maxLockWait)
+		return nil, invalid(`"wait": "30s"`, "wait: %.40q is not a duration of up to %v", waitText, maxLockWait)
 	case wait == 0:
 		return c.tryLock(ttl)
 	}

@@ -85,7 +85,7 @@ func (c *call) readOptions() error {
 func (c *call) sessionOption(text string) (client.Option, error) {
 	session, err := c.client.AdmitSession(c.Context(), text)
 	if err != nil {
-		return nil, misread(err, "Kv-Session", "that of an earlier answer, as it is, or none")
+		return nil, misread(err, "Kv-Session", "the unchanged value from an earlier response, or none")
 	}
 	c.session = session
 	return client.In(session), nil
@@ -107,7 +107,7 @@ func wOption(text string) (client.Option, error) {
 func contextOption(text string) (client.Option, error) {
 	context, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(context) == 0 {
-		return nil, invalid("the context of a GET", "Kv-Context: %.40q is no context", text)
+		return nil, invalid("the context of a GET", "Kv-Context: %.40q is not a valid context", text)
 	}
 	return client.WithContext(context), nil
 }
@@ -115,7 +115,7 @@ func contextOption(text string) (client.Option, error) {
 func (c *call) timeoutOption(text string) (client.Option, error) {
 	d, err := time.ParseDuration(text)
 	if err != nil || d <= 0 || d > maxTimeout {
-		return nil, invalid("Kv-Timeout: 2s", "Kv-Timeout: %.40q is no duration of up to %v", text, maxTimeout)
+		return nil, invalid("Kv-Timeout: 2s", "Kv-Timeout: %.40q is not a duration of up to %v", text, maxTimeout)
 	}
 	c.timeout = d
 	return client.WithTimeout(d), nil
@@ -142,7 +142,7 @@ func keepTTLOption(text string) (client.Option, error) {
 func parseTTL(name, text string, check func(time.Duration) error) (time.Duration, error) {
 	ttl, err := time.ParseDuration(text)
 	if err != nil {
-		return 0, invalid("30s, 5m, 24h", "%s: %.40q is no duration", name, text)
+		return 0, invalid("30s, 5m, 24h", "%s: %.40q is not a duration", name, text)
 	}
 	return ttl, check(ttl)
 }

@@ -45,7 +45,7 @@ func (c *call) scan() (any, error) {
 	q.Limit = int(limit)
 	if q.Count {
 		if p.values.Has("limit") || p.values.Has("page") || q.Reverse || q.KeysOnly {
-			return nil, invalid("count=true with prefix, from and to", "a count is of the whole range, without a limit, a page or an order")
+			return nil, invalid("count=true with prefix, from and to", "a count covers the whole range, and cannot have a limit, a page or an order")
 		}
 		q.Limit = 0
 	}
@@ -82,7 +82,7 @@ const mergedMark = "."
 func (c *call) mergedAfter(q store.Query, after string) (any, error) {
 	key, err := base64.RawURLEncoding.DecodeString(after)
 	if err != nil || len(key) == 0 {
-		return nil, invalid("the \"next\" of the page before", "the parameter \"page\" is no token")
+		return nil, invalid("the \"next\" of the previous page", "the parameter \"page\" is not a valid page token")
 	}
 	q.Page = ""
 	if q.Reverse {

@@ -97,7 +97,7 @@ func (s *eventStream) open(ctx context.Context, ks shard.Keyspace, q store.Watch
 		return s.openAP(ctx, q, last)
 	}
 	if misfit {
-		return invalid("from=1, or a prefix with a {tag}", "the watch begins at revision %d, and it is of %d groups, each with revisions of its own", q.From, len(shards))
+		return invalid("from=1, or a prefix with a {tag}", "the watch begins at revision %d, but it covers %d groups, and each group has its own revisions", q.From, len(shards))
 	}
 	after, err := parseID(last, ks.ID, shards)
 	for _, n := range shards {
@@ -191,15 +191,15 @@ func parseID(id string, keyspaceID uint64, shards []uint32) (map[uint32]uint64, 
 		n, err := strconv.ParseUint(group, 10, 32)
 		r, bad := strconv.ParseUint(revision, 10, 63)
 		if err != nil || bad != nil || !slices.Contains(shards, uint32(n)) {
-			return nil, invalid(ownEvent, "Last-Event-ID: %.40q is of another watch", id)
+			return nil, invalid(ownEvent, "Last-Event-ID: %.40q belongs to another watch", id)
 		}
 		if named, ok := after[uint32(n)]; ok && named != keyspaceID {
-			return nil, &store.Error{Code: store.Compacted, Op: "watch", Msg: "Last-Event-ID is of another keyspace, or of an earlier one of this name"}
+			return nil, &store.Error{Code: store.Compacted, Op: "watch", Msg: "Last-Event-ID belongs to another keyspace, or to an earlier one with this name"}
 		}
 		after[uint32(n)] = r
 	}
 	if len(after) != len(shards) {
-		return nil, invalid(ownEvent, "Last-Event-ID: %.40q is of another watch", id)
+		return nil, invalid(ownEvent, "Last-Event-ID: %.40q belongs to another watch", id)
 	}
 	return after, nil
 }

@@ -103,7 +103,7 @@ func (op *operation) applyWithin(tx txn.Tx, c *command, args arguments, out *ans
 	return err
 }
 
-var errLargeAnswer = &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the answer has more than %d bytes", maxBytes), Try: "fewer keys"}
+var errLargeAnswer = &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the reply has more than %d bytes", maxBytes), Try: "fewer keys"}
 
 // direct is a Tx for one step, on cp or ap.
 type direct struct {

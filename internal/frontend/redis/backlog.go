@@ -21,7 +21,7 @@ const (
 	backlogRoom = 2 * maxBytes
 )
 
-const errOverflow = protocolError("the pipeline is too large to be sent before its answers are read; this command and later ones were not run")
+const errOverflow = protocolError("the pipeline is too large to be sent before its replies are read; this command and later ones were not run")
 
 // backlog reads from a connection, and holds the input that has arrived while a write was blocked.
 type backlog struct {

@@ -61,7 +61,7 @@ func (c *cursors) find(id uint64, keyspace string) (place, error) {
 	defer c.mu.Unlock()
 	p, ok := c.places[id]
 	if !ok || p.keyspace != keyspace {
-		return p, &store.Error{Code: store.Compacted, Keyspace: keyspace, Msg: "this node does not know the cursor: it is of another node or keyspace, or too old", Try: "SCAN 0"}
+		return p, &store.Error{Code: store.Compacted, Keyspace: keyspace, Msg: "this node does not know the cursor: it belongs to another node or keyspace, or has expired", Try: "SCAN 0"}
 	}
 	return p, nil
 }

@@ -51,7 +51,7 @@ func (k *call) needKeyspace() error {
 		kind, _, _ := strings.Cut(r.cause, " ")
 		// Libraries repeat their SELECT only on a new connection. INFO is answered without a keyspace.
 		k.conn.quit = k.name != "info" && (kind == "LOADING" || kind == "TRYAGAIN")
-		return refusal("ERR no database is selected, because SELECT " + r.number + " was refused: " + r.cause)
+		return refusal("ERR no database is selected, because SELECT " + r.number + " was rejected: " + r.cause)
 	}
 }
 

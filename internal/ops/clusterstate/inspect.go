@@ -39,9 +39,9 @@ func problemOf(err error) string {
 	case store.Unsupported:
 		return "runs an earlier release, which cannot be inspected"
 	case store.Unavailable, store.Unknown:
-		return "does not answer"
+		return "does not respond"
 	default:
-		return "refuses: " + cmp.Or(e.Msg, string(e.Code))
+		return "rejects the request: " + cmp.Or(e.Msg, string(e.Code))
 	}
 }
 

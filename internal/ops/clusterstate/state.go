@@ -258,7 +258,7 @@ func (s *State) add(node string, catalog uint64, r *kvpb.ReplicaStatus) {
 func (g *Group) complete() {
 	for _, name := range g.Members {
 		if !slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Node == name }) {
-			g.Replicas = append(g.Replicas, Replica{Node: name, Role: Unreachable, Detail: "its node does not answer"})
+			g.Replicas = append(g.Replicas, Replica{Node: name, Role: Unreachable, Detail: "its node does not respond"})
 		}
 	}
 	for i, r := range g.Replicas {

@@ -274,7 +274,7 @@ func TestBalancingWaitsForTheUpgradeTheOperatorAndAllNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		pause(t, c, false)
-		staysEmpty(t, c, "n3 does not answer")
+		staysEmpty(t, c, "n3 does not respond")
 		if err := c.Restart(within(t, 20*time.Second), "n3"); err != nil {
 			t.Fatal(err)
 		}

@@ -56,7 +56,7 @@ func Retire(ctx context.Context, c Cluster, name string, dead bool, progress fun
 	}
 	stop := report(ctx, c, name, progress)
 	defer stop()
-	last := &store.Error{Code: store.Unavailable, Op: "remove", Node: name, Msg: "no other node answers; nothing was changed", Try: "kvctl cluster status"}
+	last := &store.Error{Code: store.Unavailable, Op: "remove", Node: name, Msg: "no other node responds; nothing was changed", Try: "kvctl cluster status"}
 	nodes := slices.DeleteFunc(c.Nodes(), func(n string) bool { return n == name })
 	for _, at := range append(nodes, name) { // if only the node itself answers, it says why it cannot be removed
 		if _, err := clusterstate.Status(ctx, c, at, askWait); err != nil {

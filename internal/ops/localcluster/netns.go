@@ -50,7 +50,7 @@ func (r *Registry) StartNetns(ctx context.Context, cfg StartConfig) (*Netns, err
 func (n *Netns) SetFaults(_ context.Context, rules []link.Rule) error {
 	for _, r := range rules {
 		if r != (link.Rule{From: r.From, To: r.To, Action: link.Hole}) {
-			return &store.Error{Code: store.Unsupported, Op: "faults", Msg: "links between network namespaces can be cut, and not changed otherwise", Try: "--world procs"}
+			return &store.Error{Code: store.Unsupported, Op: "faults", Msg: "links between network namespaces can only be blocked", Try: "--world procs"}
 		}
 	}
 	var table link.Rules

@@ -76,7 +76,7 @@ func (p Process) kill() error {
 		return err
 	}
 	if !p.gone(killPatience) {
-		return &store.Error{Code: store.Unavailable, Node: p.ID, Msg: fmt.Sprintf("process %d did not end within %v after SIGKILL", p.PID, killPatience)}
+		return &store.Error{Code: store.Unavailable, Node: p.ID, Msg: fmt.Sprintf("process %d did not exit within %v after SIGKILL", p.PID, killPatience)}
 	}
 	return nil
 }
@@ -203,7 +203,7 @@ func environment() []string {
 func (e Entry) lastError(id string) error {
 	last, try := e.lastWords(id)
 	why := &store.Error{
-		Code: store.Unavailable, Node: id, Msg: "the process ended before it was ready: " + last,
+		Code: store.Unavailable, Node: id, Msg: "the process exited before it was ready: " + last,
 		Try: "kvctl cluster logs --name " + e.Name + " " + id,
 	}
 	// PROGRAM: CODE at NODE: message

@@ -318,7 +318,7 @@ func (w *waiter) ask(ctx context.Context) (bool, error) {
 	}
 	status, err := admin.Status(ctx, &kvpb.StatusRequest{})
 	if err != nil {
-		w.lacks = "it does not answer"
+		w.lacks = "it does not respond"
 		if stranger, ok := errors.AsType[protocol.StrangerError](err); ok {
 			w.lacks = stranger.Err.Msg
 		}

@@ -279,7 +279,7 @@ func (s *server) awaitRoom(ctx context.Context) error {
 		select {
 		case <-wait:
 		case <-ctx.Done():
-			return store.Expired(ctx, "earlier answers to be taken")
+			return store.Expired(ctx, "the client to read earlier responses")
 		}
 	}
 }

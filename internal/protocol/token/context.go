@@ -64,7 +64,7 @@ func (r *reader) text() string { return string(r.take(r.count(store.MaxKey+1, "b
 
 func (r *reader) scope() (s Scope) {
 	kind := r.uvarint()
-	r.check(kind <= 1, "it is of neither a key nor a scan")
+	r.check(kind <= 1, "it belongs to neither a key nor a scan")
 	if s.scan = kind == 1; !s.scan {
 		return OfKey(r.text())
 	}
@@ -106,9 +106,9 @@ func OpenContext(cluster string, epoch uint64, group store.GroupID, key string, 
 	const try = "the context that a read of this key gave"
 	switch {
 	case of != group:
-		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the context is of group %s, the key is in group %s", of, group), Try: try}
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the context belongs to group %s, but the key is in group %s", of, group), Try: try}
 	case !read.Holds(key):
-		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the context is of %s, the write is to %.100q", read, key), Try: try}
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the context belongs to %s, but the write is to %.100q", read, key), Try: try}
 	}
 	entry := append(store.Entry{}, r.b...)
 	if _, err := DecodeEntry(entry); err != nil {

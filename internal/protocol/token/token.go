@@ -232,7 +232,7 @@ func check(what, cluster string, epoch uint64, wantCluster string, wantEpoch uin
 	}
 	return &store.Error{
 		Code: store.TokenMismatch,
-		Msg: fmt.Sprintf("the %s is of cluster %.8s epoch %d, this is cluster %.8s epoch %d",
+		Msg: fmt.Sprintf("the %s belongs to cluster %.8s epoch %d, but this is cluster %.8s epoch %d",
 			what, cluster, epoch, wantCluster, wantEpoch),
 		Try: try,
 	}

@@ -141,7 +141,7 @@ func TestBadFilesAreNamed(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := certs.Open(old); !errors.Is(err, store.Invalid) || !strings.Contains(err.Error(), "ended on") {
+	if _, err := certs.Open(old); !errors.Is(err, store.Invalid) || !strings.Contains(err.Error(), "expired on") {
 		t.Errorf("an expired certificate: %v", err)
 	}
 	if err := certs.CreateCA(ca); !errors.Is(err, store.AlreadyExists) {
@@ -194,7 +194,7 @@ func TestACertificateOfTheFutureIsRefused(t *testing.T) {
 	later, err := x509.CreateCertificate(rand.Reader, own.Leaf, signer.Leaf, own.Leaf.PublicKey, signer.PrivateKey)
 	must(t, err)
 	must(t, os.WriteFile(filepath.Join(dir, certs.CertFile), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: later}), 0o600))
-	if _, err := certs.Open(dir); !errors.Is(err, store.Invalid) || !strings.Contains(err.Error(), "begins at") {
+	if _, err := certs.Open(dir); !errors.Is(err, store.Invalid) || !strings.Contains(err.Error(), "not valid before") {
 		t.Errorf("%v", err)
 	}
 }

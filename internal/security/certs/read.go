@@ -39,7 +39,7 @@ func blocks(path string) (found []*pem.Block, err error) {
 		found = append(found, block)
 	}
 	if len(found) == 0 {
-		return nil, &store.Error{Code: store.Invalid, Msg: path + " has no PEM block: it is of another format, or was cut off", Try: "a file that begins with -----BEGIN"}
+		return nil, &store.Error{Code: store.Invalid, Msg: path + " has no PEM block: it has another format, or is truncated", Try: "a file that begins with -----BEGIN"}
 	}
 	return found, nil
 }
@@ -140,15 +140,15 @@ func read(dir string) (*content, error) {
 	}
 	switch now := time.Now(); {
 	case now.After(chain[0].NotAfter):
-		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the certificate in %s ended on %s", path, chain[0].NotAfter.Format(time.DateOnly)), Try: "a new one: kvctl cert node or kvctl cert client"}
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the certificate in %s expired on %s", path, chain[0].NotAfter.Format(time.DateOnly)), Try: "a new one: kvctl cert node or kvctl cert client"}
 	case now.Before(chain[0].NotBefore):
-		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the certificate in %s begins at %s", path, chain[0].NotBefore.Format(time.RFC3339)), Try: "a look at the clock of this machine"}
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the certificate in %s is not valid before %s", path, chain[0].NotBefore.Format(time.RFC3339)), Try: "to check the clock of this machine"}
 	}
 	verified, err := chain[0].Verify(x509.VerifyOptions{
 		Roots: c.roots, Intermediates: poolOf(chain[1:]), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})
 	if err != nil {
-		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the certificate in %s is not of a CA in %s", path, filepath.Join(dir, CAFile)), Cause: err, Try: "the files of one cluster"}
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the certificate in %s was not issued by a CA in %s", path, filepath.Join(dir, CAFile)), Cause: err, Try: "the files of one cluster"}
 	}
 	c.ends = validUntil(verified)
 	c.gossip, err = readGossip(filepath.Join(dir, GossipFile))
@@ -178,7 +178,7 @@ func readGossip(path string) (keys [][]byte, err error) {
 	for i, line := range strings.Fields(string(bytes.TrimPrefix(text, mark))) {
 		key, err := base64.StdEncoding.DecodeString(line)
 		if err != nil || len(key) != 16 && len(key) != 24 && len(key) != 32 { // never quote the line: it is a secret
-			return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("line %d of %s is no key", i+1, path), Try: "32 random bytes in base64: openssl rand -base64 32"}
+			return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("line %d of %s is not a valid key", i+1, path), Try: "32 random bytes in base64: openssl rand -base64 32"}
 		}
 		keys = append(keys, key)
 	}

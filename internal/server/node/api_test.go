@@ -67,9 +67,9 @@ func TestAPIDoesOnlyWhatItsUserMay(t *testing.T) {
 		{alice, "PUT", "/keyspaces/orders/keys/eu/1", 200, `"revision"`},
 		{alice, "GET", "/keyspaces/orders/keys/eu/1", 200, `"value":"v"`},
 		{alice, "GET", "/keyspaces/orders/keys?prefix=eu/", 200, `"key":"eu/1"`},
-		{alice, "PUT", "/keyspaces/orders/keys/us/1", 403, "alice has no right to write"},
-		{alice, "GET", "/keyspaces/orders/keys", 403, "alice has no right to read"},
-		{alice, "GET", "/keyspaces/orders/watch", 403, "alice has no right to read"},
+		{alice, "PUT", "/keyspaces/orders/keys/us/1", 403, "alice has no permission to write"},
+		{alice, "GET", "/keyspaces/orders/keys", 403, "alice has no permission to read"},
+		{alice, "GET", "/keyspaces/orders/watch", 403, "alice has no permission to read"},
 		{alice, "GET", "/keyspaces", 200, `"name":"orders"`}, // as kvctl keyspace list: every user sees the names
 		{"", "GET", "/keyspaces", 401, "Unauthenticated"},
 		{"", "GET", "/keyspaces/orders/keys/eu/1", 401, "Unauthenticated"},
@@ -89,12 +89,12 @@ func TestAPIDoesOnlyWhatItsUserMay(t *testing.T) {
 		says              string
 	}{
 		{"", "/keyspaces", keyspace, 401, "Unauthenticated"},
-		{alice, "/keyspaces", keyspace, 403, "alice has no right to admin"},
+		{alice, "/keyspaces", keyspace, 403, "alice has no permission to admin"},
 		{admin.GetSecret(), "/keyspaces", keyspace, 200, `"ok"`}, // it did not exist
-		{alice, "/keyspaces/orders/locks/a", lock, 403, "alice has no right"},
+		{alice, "/keyspaces/orders/locks/a", lock, 403, "alice has no permission"},
 		{admin.GetSecret(), "/keyspaces/orders/locks/a", lock, 200, `"path"`},
 		{alice, "/keyspaces/orders/keys/eu/1", `{"set_ttl":"1h"}`, 200, `"found":true`},
-		{alice, "/keyspaces/orders/keys/us/1", `{"set_ttl":"1h"}`, 403, "alice has no right to write"},
+		{alice, "/keyspaces/orders/keys/us/1", `{"set_ttl":"1h"}`, 403, "alice has no permission to write"},
 	} {
 		if status, body := sendToAPI(t, p.Node, c.token, "POST", c.path, c.body); status != c.status || !strings.Contains(body, c.says) {
 			t.Errorf("POST %s %s is answered %d %s", c.path, c.body, status, body)

@@ -25,7 +25,7 @@ func TestExpiredCertificateShowsInReadinessAndMetrics(t *testing.T) {
 
 	for deadline := time.Now().Add(time.Minute); ; <-time.After(100 * time.Millisecond) {
 		status, body := ask(t, n.AdminAddr(), "/readyz")
-		if status == http.StatusServiceUnavailable && strings.Contains(string(body), "the certificate has ended") {
+		if status == http.StatusServiceUnavailable && strings.Contains(string(body), "the certificate has expired") {
 			break
 		}
 		if time.Now().After(deadline) {

@@ -126,7 +126,7 @@ func (r *secured) checkIsNoNode(usages ...x509.ExtKeyUsage) {
 		_, err := admin.Access(ctx, new(kvpb.AccessRequest))
 		return err
 	}
-	refused(t, r.call("n1", dir, listUsers), store.Denied, "alice has no right")
+	refused(t, r.call("n1", dir, listUsers), store.Denied, "alice has no permission")
 
 	files, err := certs.Open(dir)
 	must(t, err)

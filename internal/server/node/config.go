@@ -48,7 +48,7 @@ type Config struct {
 	// Expect is how many nodes the cluster must have had before this one counts as ready. Nodes
 	// that were removed since count.
 	Expect int
-	// AllowFaults lets the admin API cut and slow down this node's links.
+	// AllowFaults lets the admin API inject network, disk and clock faults.
 	AllowFaults bool
 	// RaftLog is where cp groups keep their logs: "engine" (the node's storage, in which all groups
 	// share syncs) or "boltdb" (a file for each group). The default is engine for keyspaces and, on
@@ -218,7 +218,7 @@ func (c Config) validate() error {
 	case c.NewCluster && len(c.Join) > 0:
 		return &store.Error{Code: store.Invalid, Msg: "a node cannot start a new cluster and join another one", Try: "either --new-cluster or --join"}
 	case c.Network.AdvertiseGossipPort < 0 || c.Network.AdvertiseGossipPort > math.MaxUint16:
-		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--advertise-gossip-port %d is no port", c.Network.AdvertiseGossipPort), Try: "--advertise-gossip-port 7401, or none"}
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--advertise-gossip-port %d is not a valid port", c.Network.AdvertiseGossipPort), Try: "--advertise-gossip-port 7401, or none"}
 	case c.Network.AcceptPlain != "" && c.Network.AcceptPlain != AcceptPlainAll && c.Network.AcceptPlain != AcceptPlainClients:
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--accept-plain=%s is not known", c.Network.AcceptPlain), Try: "--accept-plain, or --accept-plain=clients"}
 	case c.Network.AcceptPlain != "" && c.Network.Certs == "":

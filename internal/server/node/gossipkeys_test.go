@@ -65,7 +65,7 @@ func TestRotationWaitsForANodeThatIsDown(t *testing.T) {
 		if resp.GetStep() != "added" {
 			t.Errorf("step %q was made without n3", resp.GetStep())
 		}
-		return len(resp.GetWaiting()) == 1 && resp.GetWaiting()["n3"] == "does not answer"
+		return len(resp.GetWaiting()) == 1 && resp.GetWaiting()["n3"] == "does not respond"
 	})
 	if now := r.keys(); len(now) != 2 || !bytes.Equal(now[0], before[0]) {
 		t.Errorf("without n3 the old key does not encrypt any more")

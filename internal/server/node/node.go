@@ -124,7 +124,7 @@ func (n *Node) openDirectory() (*engine.Engine, datadir.Identity, error) {
 				err = errors.Join(err, datadir.TrimLogs(cfg.Data))
 			}
 			answered = n.frontends.AnswerFull(cfg.Data)
-			cfg.Logger.Warn("the disk is full: free space, and the start goes on", "node", cfg.Node, "data", cfg.Data, "error", err)
+			cfg.Logger.Warn("the disk is full: free space, and startup will continue", "node", cfg.Node, "data", cfg.Data, "error", err)
 		},
 	}, cfg.Node)
 	if id.Restored {

@@ -60,7 +60,7 @@ func TestDataDirectoryIsOfOneProcessAndOneNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = node.Open(onDisk(t, "n2", dir))
-	refused(t, err, store.Invalid, "of node n1, not n2")
+	refused(t, err, store.Invalid, "belongs to node n1, not n2")
 	if err := start(t, onDisk(t, "n1", dir))(); err != nil {
 		t.Errorf("the directory's own node, after the others were refused: %v", err)
 	}

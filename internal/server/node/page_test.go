@@ -82,13 +82,13 @@ func TestPageDoesOnlyWhatItsUserMay(t *testing.T) {
 		status     int
 		says       string
 	}{
-		{alice, "op", put, 200, "alice has no right to write"},
-		{alice, "op", strings.Replace(put, "{", `{"at":"n1",`, 1), 200, "alice has no right to write"}, // n1 forwards it
+		{alice, "op", put, 200, "alice has no permission to write"},
+		{alice, "op", strings.Replace(put, "{", `{"at":"n1",`, 1), 200, "alice has no permission to write"}, // n1 forwards it
 		{alice, "op", get, 200, `"outcome":"ok"`},
 		{alice, "key", key, 200, `"answers":true`},
-		{alice, "links", cut, 403, "alice has no right to faults"},
-		{alice, "links", heal, 403, "alice has no right to faults"},
-		{alice, "node", skew, 403, "alice has no right to faults"},
+		{alice, "links", cut, 403, "alice has no permission to faults"},
+		{alice, "links", heal, 403, "alice has no permission to faults"},
+		{alice, "node", skew, 403, "alice has no permission to faults"},
 		{p.Open(root), "op", put, 200, `"outcome":"ok"`},
 		{p.Open(root), "links", heal, 200, ""},
 		{p.Open(root), "node", skew, 200, ""},
@@ -179,7 +179,7 @@ func TestNodeWithoutPageSaysSo(t *testing.T) {
 	n, stop := run(t, onDisk(t, "n1", t.TempDir()))
 	<-n.Ready()
 	_, err := n.Admin().OpenPage(t.Context(), &kvpb.OpenPageRequest{})
-	refused(t, err, store.Unsupported, "serves no page")
+	refused(t, err, store.Unsupported, "does not serve the web UI")
 	if err := stop(); err != nil {
 		t.Error(err)
 	}

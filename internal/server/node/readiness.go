@@ -31,7 +31,7 @@ func (n *Node) health(reasons func([]replicas.State) []string) gateway.Health {
 		h.Reasons = append(h.Reasons, "this node is stopping")
 	}
 	if n.engine.Err() != nil {
-		h.Reasons = append(h.Reasons, "the storage of this node has failed, and it ends")
+		h.Reasons = append(h.Reasons, "the storage of this node has failed, and the node is exiting")
 	}
 	groups := n.replicas.States(n.catalog.Topology())
 	h.Reasons = append(h.Reasons, reasons(groups)...)
@@ -55,7 +55,7 @@ func (n *Node) commonReasons() (why []string) {
 		why = append(why, "the catalog does not name this node yet")
 	}
 	if left, ok := n.certLeft(); ok && left <= 0 {
-		why = append(why, "the certificate has ended, so no client or node can connect")
+		why = append(why, "the certificate has expired, so no client or node can connect")
 	}
 	if n.member.Misplaced(n.catalog) {
 		why = append(why, "this node has started a new cluster on an empty directory, and another cluster misses it")

@@ -95,7 +95,7 @@ func (n *Node) certWarnings() (out []string) {
 		out = append(out, "the new certificates cannot be used, and the old ones remain in use: "+err.Error())
 	}
 	if ends := n.certs.Ends(); time.Until(ends) < certsNotice {
-		out = append(out, fmt.Sprintf("the certificate ends on %s: kvctl cert node writes a new one to %s", ends.Format(time.DateOnly), n.cfg.Network.Certs))
+		out = append(out, fmt.Sprintf("the certificate expires on %s: kvctl cert node writes a new one to %s", ends.Format(time.DateOnly), n.cfg.Network.Certs))
 	}
 	if n.cfg.Network.AcceptPlain == AcceptPlainAll {
 		out = append(out, "whoever reaches the port of this node may pass as a node: once all nodes have certificates, restart it without --accept-plain")
@@ -138,7 +138,7 @@ func (n *Node) rightsWarnings() []string {
 	if n.certs == nil || !n.catalog.HasUsers() || n.catalog.HasLeader() {
 		return nil
 	}
-	return []string{"the catalog cannot be reached, so the last known users and rights apply"}
+	return []string{"the catalog cannot be reached, so the last known users and permissions apply"}
 }
 
 // audit logs an administrative call.

@@ -266,7 +266,7 @@ func TestDependenciesOfAnAPGroupFitIntoANewSession(t *testing.T) {
 			s.put("v", groups[written])
 			err = s.tryPut(groups[0], "v")
 		}
-		if refused(t, err, store.SessionUnreachable, "no room"); written < 120 {
+		if refused(t, err, store.SessionUnreachable, "no capacity"); written < 120 {
 			t.Errorf("the group was full with dependencies in %d groups", written)
 		}
 		s := w.sessionAt(w.far)

@@ -53,27 +53,27 @@ func newFlags(usage io.Writer) *flags {
 	s.StringVar(&f.cfg.Network.Advertise, "advertise", "", "HOST or HOST:PORT at which other nodes and clients reach --listen, and --gossip at the same host; a DNS name is resolved for each connection (default: the addresses of those flags)")
 	s.IntVar(&f.cfg.Network.AdvertiseGossipPort, "advertise-gossip-port", 0, "port at which other nodes reach --gossip (default: the port of --gossip)")
 	s.StringVar(&f.cfg.Network.Admin, "admin", "", "address for health and metrics over HTTP, for example 127.0.0.1:7402 (default: none)")
-	s.StringVar(&f.cfg.Network.Web, "web", "", "address for the page that shows the cluster in a browser, for example 127.0.0.1:7070 (default: none)")
-	s.StringVar(&f.cfg.Network.API, "api", "", "address for programs that read and write over HTTP with JSON, for example 127.0.0.1:7480 (default: none)")
-	s.StringSliceVar(&f.cfg.Network.HTTPHosts, "http-hosts", nil, "further host names at which --api and --web answer without a certificate, a token or a login, such as that of a load balancer (default: only IP addresses, localhost, and the names of the node and its machine)")
-	s.StringVar(&f.cfg.Network.Redis, "redis", "", "address for clients of Redis, for example 127.0.0.1:6379 (default: none)")
-	s.StringVar(&f.cfg.Network.RedisKeyspace, "redis-keyspace", "", "keyspace that clients of Redis use as database 0 (default: the cluster's first keyspace)")
+	s.StringVar(&f.cfg.Network.Web, "web", "", "address for the web UI, for example 127.0.0.1:7070 (default: none)")
+	s.StringVar(&f.cfg.Network.API, "api", "", "address for the HTTP API, for example 127.0.0.1:7480 (default: none)")
+	s.StringSliceVar(&f.cfg.Network.HTTPHosts, "http-hosts", nil, "additional host names at which --api and --web accept requests without a certificate, a token or a login, such as that of a load balancer (default: only IP addresses, localhost, and the names of the node and its machine)")
+	s.StringVar(&f.cfg.Network.Redis, "redis", "", "address for the Redis protocol, for example 127.0.0.1:6379 (default: none)")
+	s.StringVar(&f.cfg.Network.RedisKeyspace, "redis-keyspace", "", "keyspace that Redis clients use as database 0 (default: the cluster's first keyspace)")
 	s.StringSliceVar(&f.cfg.Join, "join", nil, "--listen addresses of nodes to join; without it a node with an empty directory starts a new cluster")
 	s.BoolVar(&f.cfg.Trial, "trial", false, "try out a copy of a data directory, isolated from the original cluster; name the other copies in --join")
 	s.BoolVar(&f.cfg.NewCluster, "new-cluster", false, "start a new cluster if the data directory is empty; without this flag and --join a node does so with a warning")
 	s.StringVar(&f.cfg.Zone, "zone", "", "zone of the node, such as a rack or a data centre: replicas are spread over zones")
 	s.IntVar(&f.cfg.Expect, "expect", 0, "report ready only after the cluster has had this many nodes")
-	s.BoolVar(&f.cfg.AllowFaults, "allow-faults", false, "let the admin API cut and slow down this node's links")
+	s.BoolVar(&f.cfg.AllowFaults, "allow-faults", false, "allow fault injection through the admin API: network partitions, delays and packet loss, a slow or failing disk, and clock skew")
 	s.StringVar(&f.cfg.RaftLog, "raft-log", "", "storage of the Raft log: engine or boltdb (default: engine for keyspaces, boltdb for the catalog)")
 	s.DurationVar(&f.cfg.Timing.Raft.Heartbeat, "election-timeout", 0, "how long the members of a cp group wait for a silent leader before they elect another, for example 300ms (default: 300ms, and longer where round trips between nodes are long)")
 	s.Var((*format.Size)(&f.cfg.Memory), "memory", "memory that the node may take, for example 512MiB or 4GiB; its caches and buffers are sized to fit (default: a quarter of the machine's or half of the container's, between 128MiB and 2GiB)")
-	s.IntVar(&f.cfg.Limits.Requests, "max-requests", 0, "limit of client requests in progress; the node refuses more reads, and writes from half of the limit on, as Overloaded (default: 8192)")
-	s.IntVar(&f.cfg.Limits.Rate, "client-rate", 0, "limit of requests a second from one host; the node refuses more as Overloaded, writes first (default: no limit)")
+	s.IntVar(&f.cfg.Limits.Requests, "max-requests", 0, "limit of client requests in progress; reads are rejected as Overloaded at the limit, and writes at half of it (default: 8192)")
+	s.IntVar(&f.cfg.Limits.Rate, "client-rate", 0, "rate limit in requests per second from one host; further requests are rejected as Overloaded, writes first (default: no limit)")
 	s.Var((*logLevel)(&f.logLevel), "log-level", "least severe level that is logged: debug, info, warn or error; audit lines are always logged")
 	s.BoolVar(&f.pprof, "pprof", false, "serve Go's profiles at /debug/pprof/ of --admin; with --certs, only to users who may administer the cluster")
 	s.StringVar(&f.traceTo, "trace-to", "", "destination for the spans of traced requests: a file, or the http URL of an OTLP collector such as http://127.0.0.1:4318 (default: spans go only to clients that ask for them)")
-	s.StringVar(&f.cfg.Network.Certs, "certs", "", "directory with the node's certificate, as kvctl cert node writes it; nodes and clients must then have certificates of the same CA (default: nothing is encrypted)")
-	s.StringVar(&f.cfg.Network.AcceptPlain, "accept-plain", "", "with --certs, also accept connections without TLS while a running cluster changes over to certificates: of all, which is nodes and clients, or of clients (default: none)")
+	s.StringVar(&f.cfg.Network.Certs, "certs", "", "directory with the node's certificate, as kvctl cert node writes it; enables mTLS: nodes and clients must then have certificates from the same CA (default: nothing is encrypted)")
+	s.StringVar(&f.cfg.Network.AcceptPlain, "accept-plain", "", "with --certs, also accept connections without TLS while a running cluster migrates to TLS: all (from nodes and clients) or clients (default: none)")
 	s.Lookup("accept-plain").NoOptDefVal = node.AcceptPlainAll
 	s.BoolVar(&f.insecure, "insecure", false, "allow addresses that are not loopback without TLS; --admin, --web, --api and --redis then never use it")
 	s.StringVar(&f.file, "config", "", "YAML file of settings, such as listen: 10.0.0.1:7400; flags and environment variables take precedence")
@@ -162,7 +162,7 @@ func (f *flags) check() error {
 		if !f.insecure && !encrypted && !loopback(host) {
 			return &store.Error{
 				Code: store.Invalid,
-				Msg:  fmt.Sprintf("%s %s can be reached from other machines, and need not be encrypted", a.flag, a.addr),
+				Msg:  fmt.Sprintf("%s %s can be reached from other machines, and would accept unencrypted connections", a.flag, a.addr),
 				Try:  "--certs, for which kvctl cert makes certificates; " + a.flag + " on 127.0.0.1; or --insecure on a network that you trust",
 			}
 		}

@@ -47,7 +47,7 @@ func TestBadInputIsRefusedBeforeAnythingIsOpened(t *testing.T) {
 		"--id n1 --data d --advertise 0.0.0.0":                          "names no machine",
 		"--id n1 --data d --advertise :7400":                            "names no machine",
 		"--id n1 --data d --advertise a,b":                              "neither an IP address nor a DNS name",
-		"--id n1 --data d --advertise-gossip-port 70000":                "no port",
+		"--id n1 --data d --advertise-gossip-port 70000":                "not a valid port",
 		"--id n/1 --data d":                                             "node name",
 		"--id n1 --data d --raft-log paper":                             "raft log",
 		"--id n1 --data d --expect -1":                                  "expected nodes",

@@ -55,7 +55,7 @@ func TestStartThatWaitsForSpaceCanBeStopped(t *testing.T) {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	log := logged(func(line string) {
-		if strings.Contains(line, "the disk is full: free space, and the start goes on") {
+		if strings.Contains(line, "the disk is full: free space, and startup will continue") {
 			h, err := gateway.AskHealth(ctx, nil, admin)
 			if err != nil || h.Ready || !strings.Contains(strings.Join(h.Reasons, ""), "free space at data") {
 				t.Errorf("%+v, %v", h, err)

@@ -71,7 +71,7 @@ func askHealth(ctx context.Context, n node.Network, out io.Writer) error {
 	defer cancel()
 	h, err := gateway.AskHealth(ctx, cfg, scheme+net.JoinHostPort(host, port))
 	if err != nil {
-		return &store.Error{Code: store.Unavailable, Msg: "no node answers at " + n.Admin, Cause: err}
+		return &store.Error{Code: store.Unavailable, Msg: "no node responds at " + n.Admin, Cause: err}
 	}
 	if !h.Ready {
 		return &store.Error{Code: store.Unavailable, Node: h.Node, Msg: "not ready: " + strings.Join(h.Reasons, "; ")}

@@ -56,16 +56,16 @@ func (c Config) authorize(ctx context.Context, user string, need auth.Rights, of
 	case !t.Enabled():
 		return nil
 	case user == "" || user == unidentified:
-		return unauthenticated("the cluster has users, and nothing identifies the client", hint.NeedsCredentials.Try())
+		return unauthenticated("the cluster requires authentication, and the client sent no credentials", hint.NeedsCredentials.Try())
 	default:
 		if _, known = t.User(user); !known {
-			return unauthenticated("the cluster has no user "+user, "kvctl user add "+user+", by somebody who may administer it")
+			return unauthenticated("the cluster has no user "+user, "kvctl user add "+user+", run by an administrator")
 		}
 	}
 	if missing := t.Missing(user, need, of); missing != 0 {
 		return &store.Error{
-			Code: store.Denied, Msg: fmt.Sprintf("%s has no right to %s %s", user, missing, of),
-			Try: fmt.Sprintf("kvctl role grant %s %s %s, by somebody who may administer the cluster", user, grantable(of), missing),
+			Code: store.Denied, Msg: fmt.Sprintf("%s has no permission to %s %s", user, missing, of),
+			Try: fmt.Sprintf("kvctl role grant %s %s %s, run by an administrator", user, grantable(of), missing),
 		}
 	}
 	return nil
@@ -77,7 +77,7 @@ func (c Config) checkExpelled(who caller) error {
 		return nil
 	}
 	return &store.Error{
-		Code: store.Denied, Msg: "the node " + who.via + " was removed from the cluster, and its certificate has no rights",
+		Code: store.Denied, Msg: "the node " + who.via + " was removed from the cluster, and its certificate has no permissions",
 		Try: "a certificate of kvctl cert client",
 	}
 }

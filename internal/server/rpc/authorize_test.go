@@ -56,10 +56,10 @@ func TestACallerIsIdentifiedInOneWay(t *testing.T) {
 	}{
 		"a certificate":               {shown: link.Identity{User: "alice"}, user: "alice"},
 		"a token":                     {token: secret, user: "alice"},
-		"both":                        {shown: link.Identity{User: "bob"}, token: secret, says: "by both"},
+		"both":                        {shown: link.Identity{User: "bob"}, token: secret, says: "not both"},
 		"nothing":                     {says: "neither a certificate nor a token"},
 		"no TLS":                      {shown: link.Identity{Plain: true}, says: "only connections with TLS"},
-		"no TLS where it is accepted": {shown: link.Identity{Plain: true}, acceptPlain: true, says: "nothing identifies the client"},
+		"no TLS where it is accepted": {shown: link.Identity{Plain: true}, acceptPlain: true, says: "sent no credentials"},
 		"a token without TLS":         {shown: link.Identity{Plain: true}, token: secret, acceptPlain: true, says: "without encryption"},
 		"an unknown token":            {token: secret + "x", says: "was revoked"},
 		"an unknown user":             {shown: link.Identity{User: "bob"}, says: "no user bob"},

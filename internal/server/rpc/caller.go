@@ -67,7 +67,7 @@ func (c Config) newCaller(shown link.Identity, token string) caller {
 	who := caller{node: shown.Node, via: shown.Node, user: shown.User, tableAtStart: c.Access()}
 	switch {
 	case token != "" && (shown.Node != "" || shown.User != ""):
-		who.err = unauthenticated("a connection is identified by a certificate or by a token, and this one by both", hint.TokenOrCertificate.Try())
+		who.err = unauthenticated("a client must authenticate with a certificate or a token, not both", hint.TokenOrCertificate.Try())
 	case token != "" && shown.Plain:
 		who.err = unauthenticated("a token was sent without encryption", hint.TokenExposed.Try())
 	case token != "":
@@ -104,7 +104,7 @@ func (c Config) CheckWriter(ctx context.Context) error {
 	}
 	err := c.authorize(ctx, "", auth.Write, auth.Target{})
 	if errors.Is(err, store.Denied) {
-		return &store.Error{Code: store.Denied, Msg: protocol.UserOf(ctx) + " has no right to write any key", Try: "a user who may write"}
+		return &store.Error{Code: store.Denied, Msg: protocol.UserOf(ctx) + " has no permission to write any key", Try: "a user who may write"}
 	}
 	return err
 }
@@ -122,4 +122,4 @@ func revoked() error {
 	return unauthenticated("the token is not known, or was revoked", "a new one: kvctl user token NAME")
 }
 
-var errNoAccess = &store.Error{Code: store.Unavailable, Msg: "this node does not know yet who may do what"}
+var errNoAccess = &store.Error{Code: store.Unavailable, Msg: "this node has not loaded the users and permissions yet"}

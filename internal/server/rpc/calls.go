@@ -192,7 +192,7 @@ func (p *Pool) exchangeHoldings(ctx context.Context, to string, list *kvpb.Holdi
 		return nil, err
 	}
 	if err := proto.Unmarshal(payload, list); err != nil {
-		return nil, &store.Error{Code: store.Unknown, Op: "peer", Node: to, Msg: "the answer cannot be read", Cause: err}
+		return nil, &store.Error{Code: store.Unknown, Op: "peer", Node: to, Msg: "the response cannot be read", Cause: err}
 	}
 	held := make(Holdings, len(list.Groups))
 	for _, h := range list.Groups {

@@ -172,7 +172,7 @@ func (f *feedServer) next(ctx context.Context) (prepared feedRequest) {
 	r, err := f.stream.Recv()
 	switch {
 	case err != nil:
-		return feedRequest{err: &store.Error{Code: store.Unavailable, Msg: "the client has ended the feed", Cause: err}}
+		return feedRequest{err: &store.Error{Code: store.Unavailable, Msg: "the client has closed the feed", Cause: err}}
 	case r.GetJoin() == nil:
 		return feedRequest{id: r.GetLeave(), leave: true}
 	}
@@ -192,7 +192,7 @@ func (f *feedServer) openJoiner(ctx context.Context, join *kvpb.FeedJoin) (_ *fe
 		return nil, err
 	}
 	if at.group != f.at.group || r.GetUser() != f.open.GetUser() {
-		return nil, &store.Error{Code: store.Invalid, Msg: "the watch is of another group or user than its feed"}
+		return nil, &store.Error{Code: store.Invalid, Msg: "the watch belongs to another group or user than its feed"}
 	}
 	return f.kv.openShared(ctx, &at, r)
 }

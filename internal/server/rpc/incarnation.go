@@ -32,7 +32,7 @@ func checkIncarnation(ctx context.Context, own shard.Incarnation) error {
 	case own.Cluster == "":
 		return errNoCluster
 	default:
-		return &store.Error{Code: store.Unavailable, Msg: "this node is of " + own.Versus(meant)}
+		return &store.Error{Code: store.Unavailable, Msg: "this node belongs to " + own.Versus(meant)}
 	}
 }
 

@@ -227,7 +227,7 @@ func (s *kv) prepare(ctx context.Context, at *place, c *store.Command) (deps tok
 func (p *place) sealResult(key string, result *store.Result, err error) error {
 	sealed, sealErr := p.seal(token.OfKey(key), result.Context)
 	if result.Context = sealed; err == nil && sealErr != nil {
-		return &store.Error{Code: store.Unknown, Msg: "the answer cannot be sealed", Cause: sealErr}
+		return &store.Error{Code: store.Unknown, Msg: "the response cannot be sealed", Cause: sealErr}
 	}
 	return err
 }
@@ -307,7 +307,7 @@ func shrink(answer any, why error) {
 		if a.GetError() == nil {
 			a.Error = protocol.ToError(&store.Error{
 				Code: store.Unknown, Op: "write", Node: a.Proof.Node, Group: a.Group,
-				Msg: fmt.Sprintf("it was applied at revision %d, but what it read does not fit into an answer", a.Revision),
+				Msg: fmt.Sprintf("it was applied at revision %d, but what it read does not fit into a response", a.Revision),
 				Try: "fewer gets in a transaction", Cause: why,
 			})
 		}

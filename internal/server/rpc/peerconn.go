@@ -103,7 +103,7 @@ func (g Peers) call(ctx context.Context, tapped *tap.Call, to string, payload []
 	deadline, _ := ctx.Deadline()
 	reply, ok := stream.Do(ctx, message, deadline, nil)
 	if !ok {
-		return nil, unanswered(to, errors.New("the connection has ended"))
+		return nil, unanswered(to, errors.New("the connection was closed"))
 	}
 	if reply.Ended != nil {
 		stream.checkSilence()
@@ -169,7 +169,7 @@ func (p *Pool) open(ctx context.Context, cc *grpc.ClientConn, to string, group s
 }
 
 func stranger(asked, answered string) error {
-	return &store.Error{Code: store.Denied, Op: "peer", Node: answered, Msg: fmt.Sprintf("%q was asked and %q answered", asked, answered)}
+	return &store.Error{Code: store.Denied, Op: "peer", Node: answered, Msg: fmt.Sprintf("the request was for %q, but %q responded", asked, answered)}
 }
 
 const (
@@ -196,7 +196,7 @@ type peerConn struct {
 
 // unanswered returns the error of a call whose outcome is unknown.
 func unanswered(node string, cause error) error {
-	return &store.Error{Code: store.Unknown, Op: "peer", Node: node, Msg: node + " has not answered", Cause: cause}
+	return &store.Error{Code: store.Unknown, Op: "peer", Node: node, Msg: node + " has not responded", Cause: cause}
 }
 
 // open returns a stream that has not ended. A dial goes on when its caller has left, because others

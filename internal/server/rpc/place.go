@@ -52,7 +52,7 @@ func (s *kv) find(ctx context.Context, r request, key string) (p place, err erro
 	}
 	if asked := r.GetCluster(); asked != "" && asked != p.topology.Cluster {
 		// Clients of earlier releases name their cluster only here.
-		return p, &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("this node is of cluster %.8s, and not of %.8s", p.topology.Cluster, asked)}
+		return p, &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("this node belongs to cluster %.8s, not %.8s", p.topology.Cluster, asked)}
 	}
 	if err := s.cfg.authorize(ctx, r.GetUser(), 0, auth.Target{}); err != nil {
 		return p, err // before it learns what there is
@@ -120,7 +120,7 @@ func (p *place) lacksRestore(r Replica) bool {
 func (p *place) wrongGroup() error {
 	return &store.Error{
 		Code: store.Invalid,
-		Msg:  fmt.Sprintf("shard %d of the %d of keyspace %q does not hold the key", p.group.Shard, p.keyspace.Groups, p.keyspace.Name),
+		Msg:  fmt.Sprintf("group %d of the %d in keyspace %q does not hold the key", p.group.Shard, p.keyspace.Groups, p.keyspace.Name),
 	}
 }
 

@@ -184,7 +184,7 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	u.message = nil
 	if err != nil {
 		u.release()
-		return nil, &store.Error{Code: store.Unknown, Msg: "the answer cannot be encoded", Cause: err}
+		return nil, &store.Error{Code: store.Unknown, Msg: "the response cannot be encoded", Cause: err}
 	}
 	// gRPC does not free a buffer that it queues while the client cancels the call.
 	u.cleanup = runtime.AddCleanup(&b, (*unsent).release, u)

@@ -130,7 +130,7 @@ func (p *place) watch(ctx context.Context, r *kvpb.WatchRequest) (changes store.
 // returns their number. If there are none, it begins with the first write.
 func (p *place) resumeAfter(q *store.WatchQuery, since string) (uint64, error) {
 	if p.keyspace.Mode != store.AP || q.From > 0 {
-		return 0, &store.Error{Code: store.Invalid, Msg: "a watch goes on behind a token on ap keyspaces only, and then from no revision", Try: "on cp, the revision behind the last that was seen"}
+		return 0, &store.Error{Code: store.Invalid, Msg: "a watch can resume from a token only on an ap keyspace, and not together with a revision", Try: "on cp, the last seen revision plus one"}
 	}
 	t, err := token.Parse(since)
 	if err == nil {

@@ -37,14 +37,14 @@ func (cs *commands) saveCommand() *cobra.Command {
 	var cfg client.BackupConfig
 	var rate uint32
 	cmd := &cobra.Command{
-		Use: "save FILE", Short: "save all keyspaces, users and rights while the cluster is in use", Args: cli.RangeArgs(1, 1),
-		Long: `save writes the keyspaces with their data, the users and their rights to one compressed file. The
-file appears only when it is complete and synced. The FILE - is standard output.
+		Use: "save FILE", Short: "save all keyspaces, users and permissions while the cluster is in use", Args: cli.RangeArgs(1, 1),
+		Long: `save writes the keyspaces with their data, the users and their permissions to one compressed file.
+The file appears only when it is complete and synced. The FILE - is standard output.
 
 Each group is saved in one state, with every write that was acknowledged before. Different groups are
-saved at different times. If a node does not answer, ap writes that only it holds are missing, and save
+saved at different times. If a node is unreachable, ap writes that only it holds are missing, and save
 names it. The file is not encrypted, and holds the hashes of all tokens. In a cluster with users, save
-needs the rights read and admin on '*'.`,
+needs read and admin permissions on '*'.`,
 		Example: `  kvctl backup save cluster.backup
   kvctl backup save "cluster-$(date +%F).backup" --rate 64 -o json
   kvctl backup save - | ssh vault 'cat >cluster.backup'`,
@@ -64,7 +64,7 @@ needs the rights read and admin on '*'.`,
 	}
 	file.AddFlags(cmd)
 	cmd.Flags().StringSliceVar(&cfg.Keyspaces, "keyspace", nil, "save only these keyspaces; such a backup does not count in the metric of the last one")
-	cmd.Flags().Uint32Var(&rate, "rate", client.DefaultBackupRate/mebibyte, "MiB to read from the cluster in a second at most; 0 is no limit")
+	cmd.Flags().Uint32Var(&rate, "rate", client.DefaultBackupRate/mebibyte, "maximum MiB per second to read from the cluster; 0 means no limit")
 	return cmd
 }
 
@@ -113,7 +113,7 @@ func (cs *commands) progress(verb string) func(client.BackupProgress) {
 func (cs *commands) warnOfGaps(b client.Backup) {
 	for _, k := range b.Keyspaces {
 		if len(k.Lacks) > 0 {
-			cs.ui.Progress("warning: %s did not answer while %s was saved; writes that no other node had are not in the backup", format.List(k.Lacks), k.Name)
+			cs.ui.Progress("warning: %s was unreachable while %s was saved; writes that no other node had are not in the backup", format.List(k.Lacks), k.Name)
 		}
 	}
 }

@@ -192,7 +192,7 @@ func TestSaveOutlivesANode(t *testing.T) {
 		if lacks := saved.Keyspaces[1].Lacks; !slices.Equal(lacks, []string{victim}) {
 			t.Errorf("%s was killed, and the backup lacks %v", victim, lacks)
 		}
-		if _, said := c.save("--keyspace", "c"); !strings.Contains(said, "warning: "+victim+" did not answer while c was saved") {
+		if _, said := c.save("--keyspace", "c"); !strings.Contains(said, "warning: "+victim+" was unreachable while c was saved") {
 			t.Errorf("with a dead node, kvctl says %q", said)
 		}
 		fresh := start(t, nodes(1))

@@ -103,7 +103,7 @@ func TestRestoreBringsBackNothingThatWasRevoked(t *testing.T) {
 		namesake := c.addUser("namesake", "orders")
 
 		said := c.deleteAndRestore(file, flag)
-		if strings.Contains(said, "keeps its users") != (flag == "--users") || !strings.Contains(said, "0 users") {
+		if strings.Contains(said, "users and permissions are kept") != (flag == "--users") || !strings.Contains(said, "0 users") {
 			t.Error(said)
 		}
 		c.wantGrants("narrowed orders/ [read]")

@@ -25,10 +25,10 @@ verifies the whole file. The FILE - is standard input, which is copied to TMPDIR
 
 restore replaces nothing: if a keyspace of a saved name exists, or a different user or role, it changes
 nothing and fails. Each keyspace appears whole or not at all. If a restore is interrupted, repeat the
-command; it skips the keyspaces that are complete. You keep your rights, and in a cluster without users you
-become an administrator.
+command; it skips the keyspaces that are complete. You keep your permissions, and in a cluster without
+users you become an administrator.
 
-A keyspace that was deleted from this cluster gets back the grants that it had then, also without --users.
+A keyspace that was deleted from this cluster gets back the grants that it had then, even without --users.
 
 To undo an accident, restore one keyspace next to the live one with --as, and copy keys back with kvctl export
 and kvctl import. The copy gets none of the original's grants.`,
@@ -56,7 +56,7 @@ and kvctl import. The copy gets none of the original's grants.`,
 	f.StringSliceVar(&cfg.Keyspaces, "keyspace", nil, "restore only these keyspaces")
 	f.StringVar(&cfg.As, "as", "", "restore the one keyspace of --keyspace under this name")
 	f.BoolVar(&users, "users", false, "restore the users and roles (default: unless --keyspace is given)")
-	f.Uint32Var(&cfg.Groups, "groups", 0, "groups of each keyspace; another number than the saved one needs room for a keyspace in TMPDIR (default: as saved)")
+	f.Uint32Var(&cfg.Groups, "groups", 0, "groups of each keyspace; changing the number needs enough space in TMPDIR for one keyspace (default: as saved)")
 	f.Uint32Var(&cfg.Replicas, "replicas", 0, "replicas of each group (default: as saved, or one on each node of a smaller cluster)")
 	return cmd
 }
@@ -140,7 +140,7 @@ func (cs *commands) warnOfChanges(done client.RestoredBackup, cfg client.Restore
 	cs.warnOfGaps(restored)
 	switch {
 	case done.UsersSuperseded:
-		cs.ui.Progress("the backup is of this cluster, which keeps its users and their rights: they are newer")
+		cs.ui.Progress("the backup comes from this cluster, so its current users and permissions are kept")
 	case done.Backup.Users > 0 && cfg.As != "" && cfg.As != cfg.Keyspaces[0]:
 		cs.ui.Progress("the grants on %s do not apply to %s", cfg.Keyspaces[0], cfg.As)
 	case done.Users < done.Backup.Users:

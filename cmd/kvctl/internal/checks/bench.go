@@ -27,17 +27,17 @@ func (cs *Commands) Bench() *cobra.Command {
 	var page string
 	var events bool
 	cmd := &cobra.Command{
-		Use: "bench KEYSPACE", Short: "measure throughput and latency at each level", Args: cli.RangeArgs(1, 1),
+		Use: "bench KEYSPACE", Short: "measure throughput and latency at each consistency level", Args: cli.RangeArgs(1, 1),
 		Long: `bench runs clients on ten thousand keys with values of 256 bytes, and prints the throughput,
 the latency and the errors. Each client has a session of its own. The first second is not counted.
 
 The keys have a new random prefix, and bench deletes them at the end, even after Ctrl-C. It does
 not change other keys. Watches of the whole keyspace see its writes.
 
-Without --rate each client sends its next operation when the last one is answered: a closed
+Without --rate each client sends its next operation when the last one has returned: a closed
 loop. It measures what the cluster can do, but understates the latency, because no operation
-is sent while the cluster does not answer. With --rate operations are due at fixed times, even if
-earlier ones have not ended: an open loop, like real users. The latency then counts from the
+is sent while the cluster does not respond. With --rate operations are due at fixed times, even if
+earlier ones have not returned: an open loop, like real users. The latency then counts from the
 time at which the operation was due. Operations that were due and never sent are counted as
 behind: the rate is too high for the cluster, or for these clients.
 
@@ -93,12 +93,12 @@ that went to the node and to other nodes since the previous change.`,
 	f.Float64Var(&b.Rate, "rate", 0, "operations a second, all clients together (default: as many as possible)")
 	f.StringVar(&b.Op, "op", kvbench.OpMix, "operation: "+strings.Join(kvbench.Ops, ", "))
 	f.StringVar(&b.Mix, "mix", "r90w10", "percent of reads and writes: r90w10, r100, w100")
-	f.StringSliceVar(&levels, "level", []string{""}, "levels of the reads, one run for each (default: the keyspace's)")
+	f.StringSliceVar(&levels, "level", []string{""}, "consistency levels of the reads, one run for each (default: the keyspace's)")
 	f.DurationVar(&b.Time, "time", 10*time.Second, "how long each run is measured")
 	f.Float64Var(&b.Sample, "sample", 0.01, "share of the weak reads that are checked for staleness, from 0 to 1")
 	f.StringVar(&b.Near, "near", "", "node that is asked first if it has a replica of the key")
 	f.BoolVar(&events, "events", false, "print each change of a circuit breaker on stderr")
-	f.StringVar(&page, "html", "", "write a page with charts of the runs to this file")
+	f.StringVar(&page, "html", "", "write an HTML report with charts of the runs to this file")
 	cli.Complete(cmd, "op", kvbench.Ops...)
 	cli.CompleteLevel(cmd)
 	cs.target.CompleteNodes(cmd, "near")
@@ -135,7 +135,7 @@ func checkPage(page string) error {
 }
 
 func unwritten(err error) error {
-	return &store.Error{Code: store.Invalid, Msg: "the page cannot be written", Cause: err, Try: "--html with a file in a writable directory"}
+	return &store.Error{Code: store.Invalid, Msg: "the HTML file cannot be written", Cause: err, Try: "--html with a file in a writable directory"}
 }
 
 // eachSecond returns a function that shows the progress of a run: on a terminal one line, updated

@@ -173,7 +173,7 @@ func (r *bugRow) run(ctx context.Context, seed int64) bugRun {
 		err = json.Unmarshal(stdout.Bytes(), &f)
 	}
 	if err != nil {
-		out.Sentence = fmt.Sprintf("the process ended without a verdict (%v): %s", err, endOf(stderr.String()))
+		out.Sentence = fmt.Sprintf("the process exited without a verdict (%v): %s", err, endOf(stderr.String()))
 		return out
 	}
 	out.Verdict, out.Sentence = string(f.Verdict), cmp.Or(strings.Join(f.Others(), "; "), "no checker found a violation")

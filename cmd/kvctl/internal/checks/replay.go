@@ -80,7 +80,7 @@ without seq. What needs the order between clients is then unknown, and the rest 
 	f.StringVar(&o.mode, "mode", "", "mode of operations that name none: cp or ap")
 	f.StringVar(&o.order, "order", "", "operations that the file puts in order: real-time (those of all clients) or session (those of each client) (default: by the file)")
 	f.DurationVar(&o.timeout, "timeout", 10*time.Second, "time limit of the search for each claim; reading and checks without a search are not limited")
-	f.Uint32Var(&o.maxMemory, "max-memory", history.DefaultMemory>>20, "refuse JSON lines that need more than this many MiB of memory")
+	f.Uint32Var(&o.maxMemory, "max-memory", history.DefaultMemory>>20, "reject JSON lines that need more than this many MiB of memory")
 	f.StringVar(&o.report, "report", "", "directory for a report")
 	cli.Complete(cmd, "claim", append(claimNames(), jepsen.Claims()...)...)
 	cli.Complete(cmd, "model", jepsen.Models()...)
@@ -256,7 +256,7 @@ func (c *countingFile) status(timeout time.Duration) string {
 	const megabyte = 1e6
 	switch read := float64(c.read.Load()) / megabyte; {
 	case c.ended.Load():
-		return fmt.Sprintf("checking; the search for each claim ends after %v (--timeout)", timeout)
+		return fmt.Sprintf("checking; the search for each claim stops after %v (--timeout)", timeout)
 	case c.size > 0:
 		return fmt.Sprintf("reading, %.0f of %.0f MB", read, float64(c.size)/megabyte)
 	default:

@@ -54,7 +54,7 @@ func TestLongCheckShowsProgressUntilItIsInterrupted(t *testing.T) {
 
 func TestProgressNamesThePhase(t *testing.T) {
 	file := &countingFile{file: iotest.HalfReader(strings.NewReader(strings.Repeat(" ", 2e6))), size: 2e6}
-	for _, want := range []string{"reading, 1 of 2 MB", "reading, 2 of 2 MB", "checking; the search for each claim ends after 1m0s (--timeout)"} {
+	for _, want := range []string{"reading, 1 of 2 MB", "reading, 2 of 2 MB", "checking; the search for each claim stops after 1m0s (--timeout)"} {
 		_, _ = file.Read(make([]byte, 2e6))
 		if got := file.status(time.Minute); got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -99,14 +99,14 @@ func (r *runFlags) define(f *pflag.FlagSet) {
 	f.IntVar(&w.nodes, "nodes", 5, "number of nodes")
 	f.Int64Var(&o.Load.Seed, "seed", 0, "seed for load and faults (default: random)")
 	f.StringVar(&o.Dir, "report", "report", "directory for the report")
-	f.StringVar(&w.name, "world", "local", "local (one process), procs (real processes, sockets and disks), netns (as procs, on a network that the kernel cuts; Linux, root)")
+	f.StringVar(&w.name, "world", "local", "local (one process), procs (real processes, sockets and disks), netns (as procs, with partitions enforced by the kernel; Linux, root)")
 	f.DurationVar(&w.latency, "latency", 0, "one-way delay between two nodes, as between distant sites (default: that of one machine)")
 	f.IntVar(&o.Load.Clients, "clients", 10, "number of clients, each with one operation at a time; four for each node with --mode, --level or --w")
 	f.Float64Var(&o.Load.Rate, "rate", 400, "operations a second, all clients together")
 
 	f.StringVar(&o.Beside, "beside", "", "a second workload, with keyspaces and clients of its own")
 	f.StringVar(&r.events, "events", "", "commands and accidents of an operator, separated by commas, or all (--world local): "+strings.Join(nemesis.Events, ", "))
-	f.StringVar(&o.Links, "cut", "", "links that the fault matrix cuts: 'n1,n2|n3,n4,n5', or 'n1->n2; n3<->n4'")
+	f.StringVar(&o.Links, "cut", "", "links that the fault matrix blocks: 'n1,n2|n3,n4,n5', or 'n1->n2; n3<->n4'")
 	f.StringVar(&o.Program, "other-binary", "", "another kvnode program, to which the fault upgrade switches nodes; not with --world local")
 	f.StringVar(&r.durability, "durability", "fsync", "durability of the ap keyspaces: "+strings.Join(store.DurabilityNames, ", ")+"; lost writes are not checked with memory, nor with os if nodes are killed")
 	f.IntVar(&o.Replicas, "replicas", 0, "replicas of each group; some faults need one on every node (default: one on every node)")
@@ -117,7 +117,7 @@ func (r *runFlags) define(f *pflag.FlagSet) {
 	f.BoolVar(&o.Mirror, "mirror", false, "keep a mirror of each keyspace in a client, and check it as one more replica")
 	f.BoolVar(&o.Liveness, "liveness", false, "end with about 35 s of lasting faults across regions, and check availability and convergence for each call (default: with faults and a --time of 30s or more)")
 	f.BoolVar(&o.FinishUpgrade, "finish-upgrade", false, "start the cluster at the first cluster version, and finish its upgrade just before one of the faults")
-	f.BoolVar(&o.Users, "users", false, "make each team of clients a user with rights only to its own keys")
+	f.BoolVar(&o.Users, "users", false, "make each team of clients a user with permissions only for its own keys")
 	f.Uint32Var(&o.Groups, "groups", 0, "groups of each keyspace, up to 256 (default: depends on the workload)")
 	f.IntVar(&o.Load.ValueSize, "value-size", 0, "pad the values of puts to this many bytes; reads verify the padding")
 	f.IntVar(&o.Load.Watches, "watches", 0, "number of further watches, in one shared client (workloads watch, ap-watch and lock)")
@@ -189,7 +189,7 @@ func (cs *Commands) checkRun(ctx context.Context, w world, o scenario.Options) e
 		o.Kvctl = cs.kvctl(c)
 		r, err = scenario.Record(ctx, c, o)
 		if ctx.Err() != nil {
-			cs.ui.Progress("interrupted; what was recorded is judged, unless you interrupt again")
+			cs.ui.Progress("interrupted; checking the recorded history, unless you interrupt again")
 			killAll(context.WithoutCancel(ctx), c)
 		}
 		return err
@@ -296,7 +296,7 @@ func checkLatency(world string, latency time.Duration) error {
 	case latency < 0 || latency > maxLatency:
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("a latency of %v, it must be between 0 and %v", latency, maxLatency), Try: "--latency 150ms"}
 	case latency > 0 && world == "netns":
-		return &store.Error{Code: store.Unsupported, Msg: "--world netns has no --latency: the kernel only cuts links there", Try: "--world procs"}
+		return &store.Error{Code: store.Unsupported, Msg: "--world netns has no --latency: it can block links, but not delay them", Try: "--world procs"}
 	}
 	return nil
 }

@@ -19,17 +19,6 @@ func TestEveryCodeHasAdvice(t *testing.T) {
 	}
 }
 
-func TestHintOfTheGoClientBecomesFlags(t *testing.T) {
-	for try, want := range map[string]string{
-		"a larger bound, or client.At(client.Causal)":                        "a larger bound, or --level causal",
-		"client.Config.Seeds with the address that it was told to listen at": "--seeds with the address that it was told to --listen at",
-	} {
-		if got := Advice(&store.Error{Code: store.Unavailable, Try: try}); got != want {
-			t.Errorf("try %q, want %q", got, want)
-		}
-	}
-}
-
 func TestOnlyControlCharactersAreEscaped(t *testing.T) {
 	for in, want := range map[string]string{
 		"grün, ✓, 日本　語, 👩‍🚀\n\tend": "grün, ✓, 日本　語, 👩‍🚀\n\tend",

@@ -126,7 +126,7 @@ var defaultHints = map[store.Code]string{
 	store.Unsupported:        "kvctl keyspace show NAME",
 	store.SessionUnreachable: "again when the network is healed, another node with --at, or --level eventual",
 	store.SessionExpired:     "a read of the key before you repeat the write",
-	store.TokenMismatch:      "a new --session file: this one is of another cluster",
+	store.TokenMismatch:      "a new --session file: this one belongs to another cluster",
 	store.WritesLost:         "a new --session file, and a read of the session's keys: writes that it had seen are lost",
 	store.TooStale:           "a longer bound, or another node with --at",
 	store.Conflict:           "kvctl get, and the command again with the current value or revision",

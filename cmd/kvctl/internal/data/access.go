@@ -63,7 +63,7 @@ func (d *access) flags(cmd *cobra.Command, timeout time.Duration, meaning string
 
 // explainFlag adds --explain to a command that gets a single answer, and so a single proof.
 func (d *access) explainFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&d.explain, "explain", false, "print which node answered, at which level, and how old the value may be")
+	cmd.Flags().BoolVar(&d.explain, "explain", false, "print which node responded, at which consistency level, and how old the value may be")
 }
 
 // printProof explains which replica answered, if --explain was given. JSON output has the proof

@@ -24,7 +24,7 @@ func (cs *Commands) Delete() *cobra.Command {
 	cmd := o.command(&cobra.Command{
 		Use: "delete KEYSPACE/KEY… | delete KEYSPACE --prefix P", Short: "delete keys, or all keys with a prefix",
 		Args: d.args, Annotations: map[string]string{hasBarePrefix: "yes"},
-		Long: `delete deletes a key. An absent key is no error. A * is a character of the key, not a pattern.
+		Long: `delete deletes a key. A missing key is not an error. A * is part of the key, not a pattern.
 Several keys of a keyspace are deleted one after the other, until the first error.
 
 With --prefix it counts the keys that have the prefix, asks for confirmation, and deletes them. On

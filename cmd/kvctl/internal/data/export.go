@@ -100,7 +100,7 @@ instant. Without FILE, or with -, the lines go to standard output. A file appear
 	}
 	file.AddFlags(cmd)
 	cmd.Flags().StringVar(&t.prefix, "prefix", "", "export only the keys that begin with this")
-	t.addFlags(cmd, "ap: export although a replica does not answer; recent writes may be missing")
+	t.addFlags(cmd, "ap: export even if a replica is unreachable; recent writes may be missing")
 	return cmd
 }
 

@@ -17,7 +17,7 @@ func parseFence(text string) (client.Fence, error) {
 	at := strings.LastIndexByte(text, ':')
 	revision, err := strconv.ParseUint(text[at+1:], 10, 64)
 	if at < 1 || err != nil || revision == 0 {
-		return client.Fence{}, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--fence %.80q is not KEY:REVISION", text), Try: "the fence that kvctl lock printed, or KV_FENCE in a command that it runs"}
+		return client.Fence{}, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--fence %.80q is not KEY:REVISION", text), Try: "the fencing token that kvctl lock printed, or KV_FENCE in a command that it runs"}
 	}
 	return client.Fence{Key: text[:at], Revision: revision}, nil
 }

@@ -44,7 +44,7 @@ func (cs *Commands) History() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "history KEYSPACE/KEY", Short: "print the recent changes of a key, newest first", Args: cli.RangeArgs(1, 1),
 		Long: `history prints the changes of a key that its group still has, newest first, in the form of kvctl
-watch. Then it says how far back they go. A group keeps only its recent changes, so this is no backup.
+watch. Then it says how far back they go. A group keeps only its recent changes, so this is not a backup.
 
 An ap keyspace has no revisions. There the number counts the writes of the group, in the order in which
 one replica applied them, and the line has all values of the key after the write. Such a history is
@@ -54,7 +54,7 @@ called complete only if all replicas respond and the durability is fsync.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return h.run(cmd.Context(), args[0]) },
 	}
 	h.flags(cmd, patience, "how long to try each step")
-	cmd.Flags().IntVar(&h.limit, "limit", 100, "largest number of changes; 0 is no limit")
+	cmd.Flags().IntVar(&h.limit, "limit", 100, "maximum number of changes; 0 means no limit")
 	return cmd
 }
 

@@ -122,7 +122,7 @@ func (h *holder) until(ctx context.Context, got holding) error {
 	}
 	text := fenceText(got.fence)
 	_ = h.ui.Show(heldReply{store.OK, h.name, text, got.fence.Revision}, func() { fmt.Fprintln(h.ui.Out, text) })
-	h.ui.Progress("(this is the fence for kvctl put %s/KEY VALUE --fence FENCE; Ctrl-C releases the %s)", h.keyspace, h.what)
+	h.ui.Progress("(this is the fencing token for kvctl put %s/KEY VALUE --fence FENCE; Ctrl-C releases the %s)", h.keyspace, h.what)
 	select {
 	case <-got.lost:
 		return errLost{h.what, h.name}

@@ -56,12 +56,12 @@ func (cs *Commands) Import() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "import KEYSPACE FILE", Short: "load JSON, CSV, TSV, or an export of Consul or etcd", Args: cli.RangeArgs(2, 2),
 		Long: `import writes the rows of a file to a keyspace that exists. It reads the JSON lines of kvctl export,
-JSON arrays, the exports of Consul and etcd, the answers of Consul's HTTP API, and CSV and TSV as
-spreadsheets save them. It finds the format, the encoding, the delimiter and the header by itself.
+JSON arrays, the exports of Consul and etcd, responses of Consul's HTTP API, and CSV and TSV as
+spreadsheets save them. It detects the format, the encoding, the delimiter and the header.
 The FILE - is standard input, which is first copied to a temporary file (TMPDIR).
 
 The whole file is checked first: if a row is bad, nothing is written. A row replaces the content of
-its key, the last row of a key wins, and other keys stay. So an import can be repeated, also one of
+its key, the last row of a key wins, and other keys stay. So an import can be repeated, even for
 counters. If it fails or is interrupted, it prints which lines were written.
 
 In a keyspace of sets, a row of a table adds its value as a member. In one of maps, it sets a field.`,
@@ -85,12 +85,12 @@ In a keyspace of sets, a row of a table adds its value as a member. In one of ma
 	f.BoolVar(&im.header, "header", false, "the table has a header; needed only if no column is given by name")
 	f.BoolVar(&im.noHeader, "no-header", false, "every row of the table is data")
 	f.IntVar(&im.skipLines, "skip-lines", 0, "number of title lines at the top; other rows above the header are data (default: detected)")
-	f.BoolVar(&im.quotes, "quotes", false, "quotes enclose cells, also where a row of TSV has another reading")
+	f.BoolVar(&im.quotes, "quotes", false, "quotes enclose cells, even where a row of TSV has another reading")
 	f.BoolVar(&im.noQuotes, "no-quotes", false, "quotes are a part of the text, as in the output of awk or paste")
 	f.StringVar(&im.options.Delimiter, "delimiter", "", "character between the cells, or tab (default: detected among tab , ; |)")
 	f.StringVar(&im.options.Encoding, "encoding", "", "of a file without a byte-order mark, such as windows-1250 (default: detected)")
 	f.BoolVar(&im.dryRun, "dry-run", false, "check the file and show how it is read; write nothing")
-	im.addFlags(cmd, "counters: import although a replica does not answer; rows of an earlier import may count twice")
+	im.addFlags(cmd, "counters: import even if a replica is unreachable; rows of an earlier import may count twice")
 	cli.Complete(cmd, "delimiter", "tab", ",", ";")
 	cli.Complete(cmd, "encoding", "utf-8", "utf-16le", "windows-1250", "windows-1251", "windows-1252", "macintosh")
 	return cmd

@@ -87,7 +87,7 @@ func (cs *Commands) leaseKeepAliveCommand() *cobra.Command {
 func (cs *Commands) leaseRevokeCommand() *cobra.Command {
 	l := &leases{access: cs.access()}
 	return l.keyFlag(&cobra.Command{
-		Use: "revoke KEYSPACE ID", Short: "end a lease and delete its keys, at one revision", Args: cli.RangeArgs(2, 2),
+		Use: "revoke KEYSPACE ID", Short: "revoke a lease and delete its keys, at one revision", Args: cli.RangeArgs(2, 2),
 		Example: `  kvctl lease revoke config 17
   kvctl lease revoke carts 17 --key '{u42}'`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -132,15 +132,15 @@ func (l *leases) advise(err error) error {
 		list := "kvctl lease list " + l.keyspace
 		switch {
 		case e.Code == store.NotFound && e.Op == store.KeepAlive.String():
-			e.Try = list + "; if the lease has ended, grant a new one and put its keys again"
+			e.Try = list + "; if the lease has expired, grant a new one and put its keys again"
 		case e.Code == store.NotFound:
-			e.Try = list + "; if the lease is not listed, it has ended and its keys are deleted"
+			e.Try = list + "; if the lease is not listed, it has expired or was revoked, and its keys are deleted"
 		case e.Code == store.Unknown && e.Op == store.KeepAlive.String():
 			e.Try = "the same again: renewing a lease twice does no harm"
 		case e.Code == store.Unknown && e.Op == store.Revoke.String():
-			e.Try = "the same again: NotFound then means that the lease has ended"
+			e.Try = "the same again: NotFound then means that the lease no longer exists"
 		case e.Code == store.Unknown:
-			e.Try = list + "; a lease that is not renewed ends by itself"
+			e.Try = list + "; a lease expires unless it is renewed"
 		case e.Code == store.Invalid && l.key == "":
 			e.Try = "--key with a key or {tag} of the lease's group"
 		}

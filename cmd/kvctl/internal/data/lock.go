@@ -23,14 +23,15 @@ func (cs *Commands) Lock() *cobra.Command {
 		Long: `lock waits in a fair queue until the lock is free, and then renews it.
 
 With a command, it runs the command with KV_FENCE in its environment, releases the lock when the
-command ends, and exits with the same status. Without one, it prints the fence and holds the lock
+command exits, and exits with the same status. Without one, it prints the fencing token and holds
+the lock until Ctrl-C.
 
-The command and all processes that it started are ended before the next holder begins: on Ctrl-C,
+The command and all processes that it started are stopped before the next holder begins: on Ctrl-C,
 SIGTERM, SIGHUP and SIGQUIT, when kvctl itself is killed, and when the lock cannot be renewed. They
 get SIGTERM, and SIGKILL after five seconds. If two thirds of --ttl have passed without a renewal,
 SIGKILL follows after about a fifth of --ttl, and the exit status is 1. If the lock's key is deleted,
-they are killed at once. Processes that still run when the command exits by itself continue without
-the lock. On Windows only the command itself is ended, and not if kvctl is killed.
+they are killed at once. Processes that still run when the command exits normally continue without
+the lock. On Windows only the command itself is stopped, and not if kvctl is killed.
 
 A process that was paused may continue after it has lost the lock. A write with
 --fence "$KV_FENCE" succeeds only while the lock is held. Its keys must be in the lock's group: in a
@@ -98,7 +99,7 @@ func (cs *Commands) Elect() *cobra.Command {
 shown to others, for example the leader's address.
 
 With a command, elect runs it while it leads, with KV_FENCE in its environment. The command and
-all processes that it has started are ended before the next leader begins. Without a command,
+all processes that it has started are stopped before the next leader begins. Without a command,
 elect leads until Ctrl-C. kvctl lock --help has the details.
 
 With --observe it prints the leader, and then each new one, until Ctrl-C or --count.`,

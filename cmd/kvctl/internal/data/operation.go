@@ -56,7 +56,7 @@ func (o *operation) command(cmd *cobra.Command) *cobra.Command {
 // writeFlags adds the flags for the conditions of a write to a cp keyspace.
 func (o *operation) writeFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&o.fence, "fence", "", "cp: only while this lock or leadership is held: KEY:REVISION, as in KV_FENCE")
+	f.StringVar(&o.fence, "fence", "", "cp: write only while this fencing token of a lock or election is current: KEY:REVISION, as in KV_FENCE")
 	f.Uint64Var(&o.ifRevision, "if-revision", 0, "cp: only if the key was last written at this revision")
 }
 

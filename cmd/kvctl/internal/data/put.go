@@ -45,7 +45,7 @@ func (cs *Commands) Put() *cobra.Command {
 	f.BoolVar(&o.create, "create", false, "cp: only if the key is absent")
 	f.DurationVar(&o.ttl, "ttl", 0, "delete the value after this time, unless the key is put again")
 	f.BoolVar(&o.keepTTL, "keep-ttl", false, "cp: an existing key keeps its TTL or lease; --ttl applies only to a new key")
-	f.Uint64Var(&o.lease, "lease", 0, "cp: delete the key when this lease ends")
+	f.Uint64Var(&o.lease, "lease", 0, "cp: delete the key when this lease expires or is revoked")
 	return cmd
 }
 
@@ -154,7 +154,7 @@ func (cs *Commands) CAS() *cobra.Command {
 			}, o.wrote)
 		},
 	})
-	cmd.Flags().StringVar(&o.fence, "fence", "", "only while this lock or leadership is held: KEY:REVISION, as in KV_FENCE")
+	cmd.Flags().StringVar(&o.fence, "fence", "", "write only while this fencing token of a lock or election is current: KEY:REVISION, as in KV_FENCE")
 	return cmd
 }
 

@@ -60,8 +60,8 @@ func (s *scan) command() *cobra.Command {
 A scan of one group reads a single view, at one revision or one vector, however long it takes. A
 scan of several groups merges them in key order and reads each group at its own instant.
 
-If --limit ends a scan of one group, the output has a token for --page. The next page is of the same
-view, which the node keeps for a minute. If --limit ends a scan of several groups, the output has the
+If --limit stops a scan of one group, the output has a token for --page. The next page reads the same
+view, which the node keeps for a minute. If --limit stops a scan of several groups, the output has the
 next key; use --group to read one group in pages.`,
 		Example: `  kvctl scan orders --prefix 2026- --limit 100
   kvctl scan orders/k100 --to k200 --keys-only
@@ -73,7 +73,7 @@ next key; use --group to read one group in pages.`,
 	f := cmd.Flags()
 	f.StringVar(&s.q.Prefix, "prefix", "", "only keys with this prefix")
 	f.StringVar(&s.q.To, "to", "", "only keys below this one")
-	f.IntVar(&s.q.Limit, "limit", 0, "largest number of keys (default: all)")
+	f.IntVar(&s.q.Limit, "limit", 0, "maximum number of keys (default: all)")
 	f.BoolVar(&s.q.Reverse, "reverse", false, "in reverse key order")
 	f.BoolVar(&s.q.KeysOnly, "keys-only", false, "omit the values")
 	f.BoolVar(&s.q.Count, "count", false, "print only the number of keys")

@@ -55,6 +55,7 @@ flags --if, --then and --else, which can be repeated:
   else get a
 
 Values are compared byte by byte: 10 is less than 9. The other targets are compared as numbers. No
+comparison of the value of an absent key holds.
 
 Words with spaces need quotes: 'without escapes', or "with \n escapes". The exit status is 0 whichever
 branch ran.`,
@@ -70,7 +71,7 @@ branch ran.`,
 	f.StringArrayVar(&t.If, "if", nil, "a comparison: 'value(a) = 1'")
 	f.StringArrayVar(&t.then, "then", nil, "a step to run if all comparisons hold: 'put a 2'")
 	f.StringArrayVar(&t.orElse, "else", nil, "a step to run if a comparison does not hold: 'get a'")
-	f.StringVar(&t.fence, "fence", "", "only while this lock or leadership is held: KEY:REVISION, as in KV_FENCE")
+	f.StringVar(&t.fence, "fence", "", "write only while this fencing token of a lock or election is current: KEY:REVISION, as in KV_FENCE")
 	return cmd
 }
 

@@ -78,7 +78,7 @@ environment:
   KV_WATCH_INPUT      of a put: value, or json for siblings, sets and maps
   KV_WATCH_REVISION   cp: the revision; the keys of a transaction have the same
 
-If the command fails, watch ends with its status. When watch is ended, a running command gets SIGTERM,
+If the command fails, watch exits with its status. When watch is stopped, a running command gets SIGTERM,
 and SIGKILL after five seconds.`,
 		Example: `  kvctl watch config/flags
   kvctl watch config --prefix service/ --from 1 --count 10 -o json
@@ -105,7 +105,7 @@ and SIGKILL after five seconds.`,
 	f.Uint64Var(&w.q.From, "from", 0, "begin at this revision (default: the next change)")
 	f.StringVar(&w.since, "since", "", "ap: continue after this token")
 	f.BoolVar(&w.progress, "progress", false, "also report progress while nothing changes")
-	f.IntVar(&w.most, "count", 0, "end after this number of changes")
+	f.IntVar(&w.most, "count", 0, "exit after this many changes")
 	f.IntVar(&w.group, "group", -1, "only this group, by its number (default: all)")
 	return cmd
 }
@@ -216,7 +216,7 @@ func (w *watching) handle(ctx context.Context, change client.Change) error {
 	}
 	err := w.runCommand(ctx, change)
 	if err != nil && interrupted(ctx) {
-		w.ui.Progress("(the command was ended before it had handled the last change)")
+		w.ui.Progress("(the command was stopped before it had handled the last change)")
 	}
 	return err
 }

@@ -133,7 +133,7 @@ func (d *Diagnosis) node(e Examination, i int) {
 		d.add(Finding{Severity: severity, Node: n.ID, What: what}.with(try))
 	}
 	if n.Removal == shard.Removed.String() {
-		say(Warning, n.ID+" is no member of the cluster, but is still listed on this machine", advice.RemoveDead(n.ID).Advice())
+		say(Warning, n.ID+" is not a member of the cluster, but is still listed on this machine", advice.RemoveDead(n.ID).Advice())
 		return
 	}
 	if n.State == clusterstate.Ready {
@@ -151,7 +151,7 @@ func (d *Diagnosis) node(e Examination, i int) {
 	}
 	heal := advice.Kvctl("net", "heal").Advice()
 	if f := e.Faults[i]; len(f.GetRules()) > 0 {
-		say(Warning, fmt.Sprintf("links of %s are cut or slowed on purpose: %s in force", n.ID, format.Count(len(f.GetRules()), "rule")), heal)
+		say(Warning, fmt.Sprintf("links of %s are blocked or delayed by injected faults: %s in force", n.ID, format.Count(len(f.GetRules()), "rule")), heal)
 	}
 	if f := e.Faults[i]; f.GetSkewNs() != 0 {
 		say(Warning, fmt.Sprintf("the clock of %s is set wrong by %v on purpose", n.ID, time.Duration(f.GetSkewNs())), heal)
@@ -172,10 +172,10 @@ func (d *Diagnosis) node(e Examination, i int) {
 }
 
 // quorumAdvice is the first advice for a node that reaches no majority.
-var quorumAdvice = advice.BringBack().As("bring the other nodes back, or heal the cut between them; it serves again by itself")
+var quorumAdvice = advice.BringBack().As("bring the other nodes back, or heal the network partition; it then resumes serving automatically")
 
 // recoverAdvice is the last resort of groups without a majority.
-var recoverAdvice = advice.Format("if they are gone for good, keep their directories, and %v, which loses the writes that only they have",
+var recoverAdvice = advice.Format("if they are permanently lost, keep their directories, and %v, which loses the writes that only they have",
 	advice.RecoverCluster().IfGone())
 
 // failureFinding returns the finding of a node that is not ready.
@@ -192,12 +192,12 @@ func failureFinding(e Examination, n clusterstate.Node) Finding {
 		}
 	case n.State == clusterstate.Starting:
 		reasons, _ := splitAdvice(n.Reasons)
-		f.What, try = n.ID+" answers but does not serve: "+firstReasons(reasons), e.startingAdvice(n)
+		f.What, try = n.ID+" responds but does not serve: "+firstReasons(reasons), e.startingAdvice(n)
 	case n.State == clusterstate.Paused:
-		f.What = n.ID + " is paused: its process was stopped, and has not ended"
+		f.What = n.ID + " is paused: its process is suspended, and has not exited"
 		try = advice.Kvctl("node", "resume", n.ID).Advice()
 	case n.State == clusterstate.Unreachable:
-		f.What = n.ID + " does not answer"
+		f.What = n.ID + " does not respond"
 		check := advice.BringBack(n.ID).As("check that its machine is up and that " + cmp.Or(n.GRPC, "its address") + " can be reached from here")
 		try = advice.Format("%v; %v", check, n.Redundancy.AdviceIfGone(n.ID))
 	case slices.Contains(n.Reasons, clusterstate.DiskFull):
@@ -256,7 +256,7 @@ func (d *Diagnosis) circuits(e Examination, n clusterstate.Node) {
 	f := Finding{
 		Severity: Warning, Node: n.ID, general: "the circuit to " + names + " is open",
 		What: fmt.Sprintf("%s sends no calls to %s for now: the circuit is open, because too many failed", n.ID, names),
-		Try:  "kvctl net show, and the other findings about " + names + "; it tries again by itself",
+		Try:  "kvctl net show, and the other findings about " + names + "; it retries automatically",
 	}
 	if causes := e.failed(open); len(causes) == len(open) {
 		f.CausedBy = causes
@@ -297,10 +297,10 @@ func figures(of clusterstate.Node, m Metrics, say sayFunc) {
 	}
 	byRate := m.Where("kv_node_shed_total", func(x *dto.Metric) bool { return Label(x, "limit") == "rate" })
 	if n := m.Sum("kv_node_shed_total") - byRate; n > 0 {
-		say(Warning, fmt.Sprintf("%s refused %s as overloaded since it started", node, format.Count(int(n), "request")), advice.Text("fewer requests at a time, or more groups and nodes"))
+		say(Warning, fmt.Sprintf("%s rejected %s as overloaded since it started", node, format.Count(int(n), "request")), advice.Text("fewer requests at a time, or more groups and nodes"))
 	}
 	if byRate > 0 {
-		say(Warning, fmt.Sprintf("%s refused %s of hosts that sent more than --client-rate allows", node, format.Count(int(byRate), "request")), advice.Text("fewer requests from one host, or a higher --client-rate"))
+		say(Warning, fmt.Sprintf("%s rejected %s from hosts that sent more than --client-rate allows", node, format.Count(int(byRate), "request")), advice.Text("fewer requests from one host, or a higher --client-rate"))
 	}
 	if n := m.Sum("kv_node_write_stalls_total"); n > 0 {
 		say(Warning, fmt.Sprintf("the storage of %s stopped writes %s until it had caught up", node, format.Times(int(n))), advice.Text("a faster disk, or fewer writes"))
@@ -315,7 +315,7 @@ func (d *Diagnosis) leaderLosses(e Examination, node string, m Metrics) {
 		d.add(Finding{
 			Severity: Warning, Node: node, CausedBy: e.silent(), general: "contact with a leader was lost many times",
 			What: fmt.Sprintf("%s lost contact with a leader %s in %v", node, format.Times(int(n)), up.Round(time.Minute)),
-			Try:  "check its disk, its processor and its links: heartbeats arrive too late",
+			Try:  "check its disk, CPU and network: heartbeats arrive too late",
 		})
 	}
 }
@@ -343,7 +343,7 @@ func (d *Diagnosis) staleness(e Examination, node string, m Metrics, stalled []s
 	for _, x := range m["kv_node_ap_staleness_seconds"].GetMetric() {
 		if age := time.Duration(value(x) * float64(time.Second)); age > longUnheard && !slices.Contains(stalled, Label(x, "group")) {
 			members := e.members(Label(x, "group"))
-			try := advice.BringBack(e.silentOf(members)...).As("restart the member that does not answer, or heal the link: kvctl net show")
+			try := advice.BringBack(e.silentOf(members)...).As("restart the member that does not respond, or heal the link: kvctl net show")
 			d.add(Finding{
 				Severity: Warning, Node: node, Keyspace: Label(x, "keyspace"), Group: Label(x, "group"),
 				What: fmt.Sprintf("%s has not heard from all members of %s group %s for %s, so its data may be that old", node, Label(x, "keyspace"), Label(x, "group"), format.Duration(age)),
@@ -360,7 +360,7 @@ func (d *Diagnosis) versions(e Examination) {
 	users := slices.ContainsFunc(e.Nodes, func(n clusterstate.Node) bool { return n.Status.GetUsers() })
 	for _, n := range e.Nodes {
 		if users && n.Status.GetVersion() != "" && !n.Status.GetRights() {
-			d.add(Finding{Severity: Fault, Node: n.ID, What: n.ID + " is of an earlier release, which does not check the rights of users", Try: "kvnode of the release that the other nodes have"})
+			d.add(Finding{Severity: Fault, Node: n.ID, What: n.ID + " runs an earlier release, which does not enforce permissions", Try: "kvnode of the release that the other nodes have"})
 		}
 	}
 	var all []string
@@ -372,13 +372,13 @@ func (d *Diagnosis) versions(e Examination) {
 	}
 	if len(all) > 1 {
 		slices.Sort(all)
-		d.add(Finding{Severity: Warning, What: "the nodes are of different releases: " + strings.Join(all, ", "), Try: "the same release on every node, when the upgrade is over"})
+		d.add(Finding{Severity: Warning, What: "the nodes run different releases: " + strings.Join(all, ", "), Try: "the same release on every node, when the upgrade is over"})
 	}
 	if e.Upgrading {
 		d.add(Finding{
 			Severity: Warning,
 			What:     fmt.Sprintf("the upgrade is not finished: the cluster has version %d, and nodes know a newer one", e.ClusterVersion),
-		}.with(advice.Format("%v, once all nodes run this release and none has to go back", advice.Upgrade())))
+		}.with(advice.Format("%v, once all nodes run this release and you will not need to downgrade", advice.Upgrade())))
 	}
 }
 

@@ -40,8 +40,8 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		"a node that is down":      {func(e *doctor.Examination) { e.Nodes[2].State, e.Nodes[2].Status = "down", nil }, doctor.Fault, "n3 is down", "kvctl node restart n3"},
 		"one of somebody else's":   {func(e *doctor.Examination) { e.Nodes[2].State, e.Nodes[2].Status, e.OwnProcesses = "down", nil, false }, doctor.Fault, "n3 is down", "kvnode on its machine"},
 		"one that is paused":       {func(e *doctor.Examination) { e.Nodes[2].State, e.Nodes[2].Status = "paused", nil }, doctor.Fault, "n3 is paused", "node resume n3"},
-		"one that is out of reach": {func(e *doctor.Examination) { e.Nodes[2].State, e.Nodes[2].Status = "unreachable", nil }, doctor.Fault, "n3 does not answer", "127.0.0.1:1 can be reached"},
-		"one that does not serve":  {func(e *doctor.Examination) { e.Nodes[0].State, e.Nodes[0].Reasons = "starting", []string{"a", "b"} }, doctor.Fault, "n1 answers but does not serve: a; b", "cluster logs n1"},
+		"one that is out of reach": {func(e *doctor.Examination) { e.Nodes[2].State, e.Nodes[2].Status = "unreachable", nil }, doctor.Fault, "n3 does not respond", "127.0.0.1:1 can be reached"},
+		"one that does not serve":  {func(e *doctor.Examination) { e.Nodes[0].State, e.Nodes[0].Reasons = "starting", []string{"a", "b"} }, doctor.Fault, "n1 responds but does not serve: a; b", "cluster logs n1"},
 		"one whose disk is full": {func(e *doctor.Examination) {
 			e.Nodes[0].State, e.Nodes[0].Reasons = "starting", []string{"the disk is full: free space at /d"}
 		}, doctor.Fault, "the disk is full", "nothing that it acknowledged is lost"},
@@ -57,27 +57,27 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		}, doctor.Fault, "1 unreadable row", "keep the directory of n2"},
 		"one without a quorum": {func(e *doctor.Examination) {
 			e.Nodes[0].State, e.Nodes[0].Reasons = clusterstate.NoQuorum, []string{"a"}
-		}, doctor.Fault, "n1 has lost its quorum: a", "heal the cut"},
+		}, doctor.Fault, "n1 has lost its quorum: a", "heal the network partition"},
 		"one whose replica says what to do": {func(e *doctor.Examination) {
 			e.Nodes[0].State, e.Nodes[0].Reasons = "starting", []string{"a", "b; try: c"}
 		}, doctor.Fault, "does not serve: a; b", "c"},
 		"one that waits for space, and so names no release": {func(e *doctor.Examination) {
 			e.Nodes[0].State, e.Nodes[0].Status, e.Nodes[1].Status.Users = "starting", new(kvpb.StatusResponse), true
 			e.Nodes[1].Status.Rights, e.Nodes[2].Status.Rights = true, true
-		}, doctor.Fault, "n1 answers but does not serve", "wait"},
+		}, doctor.Fault, "n1 responds but does not serve", "wait"},
 		"one that is being removed": {func(e *doctor.Examination) {
 			e.Nodes[1].Removal, e.Nodes[1].Drained = "leaving", true
 		}, doctor.Warning, "n2 is being removed", "--cancel"},
 		"one that was removed": {func(e *doctor.Examination) {
 			e.Nodes[2].State, e.Nodes[2].Status, e.Nodes[2].Removal = "down", nil, "removed"
-		}, doctor.Warning, "n3 is no member", "remove n3 --dead"},
+		}, doctor.Warning, "n3 is not a member", "remove n3 --dead"},
 		"a lost group":  {func(e *doctor.Examination) { carts(e).Lost = true }, doctor.Fault, "carts group 3/0: lost", "keyspace recover carts"},
 		"too few nodes": {func(e *doctor.Examination) { e.Keyspaces[0].Replicas = 4 }, doctor.Warning, "should have 4 replicas", "cluster add"},
 		"a pause that holds moves back": {func(e *doctor.Examination) {
 			e.Balancing = clusterstate.Balancing{Paused: true, Planned: 2}
 		}, doctor.Warning, "balancing is paused", "resume"},
 		"one that has to say a lot": {func(e *doctor.Examination) { e.Nodes[0].Reasons = []string{"its clock is wrong"} }, doctor.Warning, "n1 reports: its clock is wrong", "status"},
-		"one that gave another up":  {func(e *doctor.Examination) { e.Nodes[0].Status.OpenCircuits = []string{"n2", "n3"} }, doctor.Warning, "n1 sends no calls to n2 and n3", "by itself"},
+		"one that gave another up":  {func(e *doctor.Examination) { e.Nodes[0].Status.OpenCircuits = []string{"n2", "n3"} }, doctor.Warning, "n1 sends no calls to n2 and n3", "automatically"},
 		"one that is drained":       {func(e *doctor.Examination) { e.Nodes[1].Drained = true }, doctor.Warning, "n2 is drained", "restart n2"},
 		"rules": {func(e *doctor.Examination) {
 			e.Faults[0] = &kvpb.FaultsResponse{Rules: []*kvpb.LinkRule{{}, {}}}
@@ -85,18 +85,18 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		"a clock":                     {func(e *doctor.Examination) { e.Faults[0] = &kvpb.FaultsResponse{SkewNs: 3e9} }, doctor.Warning, "wrong by 3s on purpose", "net heal"},
 		"releases":                    {func(e *doctor.Examination) { e.Nodes[1].Status.Version = "v2" }, doctor.Warning, "different releases: v1, v2", "the same"},
 		"an election":                 {func(e *doctor.Examination) { orders(e).Leader = "" }, doctor.Fault, "orders group 2/0: no leader, though 3 of 3", "net show"},
-		"no majority":                 {func(e *doctor.Examination) { orders(e).Leader = ""; silence(orders(e), 1, 2) }, doctor.Fault, "1 of 3 members answer and a majority is 2", "node recover"},
-		"a majority and no more":      {func(e *doctor.Examination) { silence(orders(e), 2) }, doctor.Warning, "2 of 3 members answer; with one less", "restart"},
+		"no majority":                 {func(e *doctor.Examination) { orders(e).Leader = ""; silence(orders(e), 1, 2) }, doctor.Fault, "1 of 3 members respond and a majority is 2", "node recover"},
+		"a majority and no more":      {func(e *doctor.Examination) { silence(orders(e), 2) }, doctor.Warning, "2 of 3 members respond; one more failure", "restart"},
 		"two members":                 {func(e *doctor.Examination) { orders(e).Members = []string{"n1", "n2"} }, doctor.Warning, "it has 2 members and needs both", "--replicas 3"},
-		"a member that is behind":     {func(e *doctor.Examination) { carts(e).Replicas[1].Behind = 2000 }, doctor.Warning, "n2 answers but lacks 2000 writes", "wait"},
+		"a member that is behind":     {func(e *doctor.Examination) { carts(e).Replicas[1].Behind = 2000 }, doctor.Warning, "n2 responds but lacks 2000 writes", "wait"},
 		"writes that are lost":        {func(e *doctor.Examination) { carts(e).Replicas[1].Lost = 1 }, doctor.Warning, "1 write that n2 held in memory", "durability"},
-		"a full disk":                 {shows(0, "kv_node_disk_free_bytes 20\n"), doctor.Fault, "the disk of n1 has 2.0 % left", "room"},
-		"a disk that is nearly full":  {shows(0, "kv_node_disk_free_bytes 80\n"), doctor.Warning, "the disk of n1 has 8.0 % left", "room"},
+		"a full disk":                 {shows(0, "kv_node_disk_free_bytes 20\n"), doctor.Fault, "the disk of n1 has 2.0 % left", "free disk space"},
+		"a disk that is nearly full":  {shows(0, "kv_node_disk_free_bytes 80\n"), doctor.Warning, "the disk of n1 has 8.0 % left", "free disk space"},
 		"a slow disk":                 {shows(1, "# TYPE kv_node_fsync_seconds histogram\nkv_node_fsync_seconds_bucket{le=\"+Inf\"} 10\nkv_node_fsync_seconds_sum 2\nkv_node_fsync_seconds_count 10\n"), doctor.Warning, "the disk of n2 takes 200ms", "faster disk"},
 		"a disk that forgets":         {shows(1, "kv_node_scrub_unreadable_rows_total 1\n"), doctor.Fault, "1 unreadable row", "replace"},
 		"a bug":                       {shows(1, "kv_node_panics_total 2\n"), doctor.Fault, "2 requests failed with a panic in n2", "logs n2"},
-		"too much":                    {shows(1, "kv_node_shed_total{op=\"get\"} 2\nkv_node_shed_total{op=\"put\"} 3\n"), doctor.Warning, "n2 refused 5 requests", "fewer"},
-		"a host that asks too much":   {shows(1, "kv_node_shed_total{op=\"get\",limit=\"rate\"} 2\n"), doctor.Warning, "n2 refused 2 requests of hosts", "--client-rate"},
+		"too much":                    {shows(1, "kv_node_shed_total{op=\"get\"} 2\nkv_node_shed_total{op=\"put\"} 3\n"), doctor.Warning, "n2 rejected 5 requests", "fewer"},
+		"a host that asks too much":   {shows(1, "kv_node_shed_total{op=\"get\",limit=\"rate\"} 2\n"), doctor.Warning, "n2 rejected 2 requests from hosts", "--client-rate"},
 		"stalls":                      {shows(1, "kv_node_write_stalls_total 1\n"), doctor.Warning, "stopped writes once", "disk"},
 		"elections":                   {shows(1, "kv_node_raft_leader_losses_total 11\n"), doctor.Warning, "lost contact with a leader 11 times", "heartbeats"},
 		"a member that is not heard":  {shows(1, "kv_node_ap_staleness_seconds{keyspace=\"carts\",group=\"3/0\"} 12.5\n"), doctor.Warning, "n2 has not heard from all members of carts group 3/0 for 12.5s", "net show"},

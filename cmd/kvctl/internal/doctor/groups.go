@@ -39,7 +39,7 @@ func replicaFinding(r clusterstate.Replica) (f Finding, ok bool) {
 		f.What = fmt.Sprintf("%s that %s held in memory were lost in a restart", format.Count(int(r.Lost), "write"), r.Node)
 		f.Try = "durability fsync or os, for data that must survive a restart"
 	case r.Role != clusterstate.Unreachable && r.Behind > FarBehind:
-		f.What = fmt.Sprintf("%s answers but lacks %s", r.Node, format.Count(int(r.Behind), "write"))
+		f.What = fmt.Sprintf("%s responds but lacks %s", r.Node, format.Count(int(r.Behind), "write"))
 		f.Try = "wait; if the number does not fall, check its links and its disk"
 	}
 	return f, f.What != ""
@@ -73,21 +73,21 @@ func availabilityFinding(k clusterstate.Keyspace, g clusterstate.Group, silent [
 		f.What, f.Kind, f.Shard = "lost, and the recovery is not finished; no reads, no writes", UnfinishedRecovery, &g.Shard
 		f = f.with(advice.Format("if it was interrupted: %v", recovery))
 	case g.Lost:
-		f.What, f.Kind, f.Shard = "lost: no node that answers has the data; no reads, no writes", LostGroup, &g.Shard
-		f = f.with(advice.Format("%v; if all are gone for good, keep their directories, and %v", bringBack.As("bring back a member"), recovery))
+		f.What, f.Kind, f.Shard = "lost: no reachable node has the data; no reads, no writes", LostGroup, &g.Shard
+		f = f.with(advice.Format("%v; if all are permanently lost, keep their directories, and %v", bringBack.As("bring back a member"), recovery))
 	case k.Mode != store.CP.String():
 	case g.Leader == "" && opening != "" && (voters == 0 || voters-len(silent) >= majority):
 		f.What = fmt.Sprintf("no leader: %s has not opened its replica yet; no writes, no strong reads", opening)
 		f.Try = "wait, because a node opens its groups one after the other"
 	case g.Leader == "" && answer < majority:
-		f.What = fmt.Sprintf("no leader: %d of %d members answer and a majority is %d; no writes, no strong reads", answer, voters, majority)
+		f.What = fmt.Sprintf("no leader: %d of %d members respond and a majority is %d; no writes, no strong reads", answer, voters, majority)
 		f = f.with(advice.Format("%v; %v; with one node left, kvctl node recover does the same", bringBack.As("restart the others"), recoverAdvice))
 	case g.Leader == "":
-		f.What = fmt.Sprintf("no leader, though %d of %d members answer; no writes, no strong reads", answer, voters)
+		f.What = fmt.Sprintf("no leader, though %d of %d members respond; no writes, no strong reads", answer, voters)
 		f.Try = "wait a moment, because an election may be in progress; then check with kvctl net show whether they can reach each other"
 	case answer == majority && answer < voters:
 		f = Finding{Severity: Warning}.with(bringBack.As("restart the others"))
-		f.What = fmt.Sprintf("%d of %d members answer; with one less there is no majority", answer, voters)
+		f.What = fmt.Sprintf("%d of %d members respond; one more failure loses the majority", answer, voters)
 	}
 	return f, f.What != ""
 }

@@ -105,9 +105,9 @@ func (b brokenLinks) advice() string {
 	case b.cause == link.Unresolved:
 		return fmt.Sprintf("check the DNS of %s, and --advertise of %s", from, to)
 	case b.cause == link.Certificate:
-		return "kvctl cert show with the --certs of both ends: each needs a valid certificate for its name, of a CA that the other trusts"
+		return "kvctl cert show with the --certs of both nodes: each needs a valid certificate for its name, from a CA that the other trusts"
 	case b.gossip:
-		return fmt.Sprintf("open the gossip ports of both ends for TCP and UDP, and check --gossip and --advertise-gossip-port of %s", to)
+		return fmt.Sprintf("open the gossip ports of both nodes for TCP and UDP, and check --gossip and --advertise-gossip-port of %s", to)
 	}
 	return fmt.Sprintf("check --listen and --advertise of %s, and the firewalls and routes from %s", to, from)
 }

@@ -24,7 +24,7 @@ func TestDoctorNamesABrokenLinkAndItsCause(t *testing.T) {
 		{link.Silent, false, doctor.Fault, "the connection is silent", "firewalls"},
 		{link.Certificate, false, doctor.Fault, "the certificate is not accepted", "kvctl cert show"},
 		{link.Silent, true, doctor.Warning, "only gossip is blocked: the connection is silent", "TCP and UDP"},
-		{link.NoPackets, true, doctor.Warning, "only gossip is blocked: UDP packets get no answer", "TCP and UDP"},
+		{link.NoPackets, true, doctor.Warning, "only gossip is blocked: UDP packets get no response", "TCP and UDP"},
 	} {
 		e := doctortest.Healthy(t)
 		e.Links = [][]*kvpb.BrokenLink{{{Node: "n3", Addr: "host:1", Cause: string(c.cause), Gossip: c.gossip}}, nil, nil}
@@ -38,8 +38,8 @@ func TestDoctorNamesABrokenLinkAndItsCause(t *testing.T) {
 func TestLinksOfOneNodeAreFewFindings(t *testing.T) {
 	for state, want := range map[string]string{
 		clusterstate.Down:        "n9 is down",
-		clusterstate.Unreachable: "n9 does not answer; [n9] n1, n2, n3 and 5 more cannot reach n9 at a",
-		clusterstate.Starting: "n9 answers but does not serve; n1, n2, n3 and 5 more cannot reach n9 at a; " +
+		clusterstate.Unreachable: "n9 does not respond; [n9] n1, n2, n3 and 5 more cannot reach n9 at a",
+		clusterstate.Starting: "n9 responds but does not serve; n1, n2, n3 and 5 more cannot reach n9 at a; " +
 			"n9 cannot reach n1 at a, n2 at a, n3 at a and 5 more",
 	} {
 		e := doctor.Examination{InProcess: true, Faults: make([]*kvpb.FaultsResponse, 9), Metrics: make([]doctor.Metrics, 9)}

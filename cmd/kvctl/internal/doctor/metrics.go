@@ -29,7 +29,7 @@ func readMetrics(ctx context.Context, cfg *tls.Config, addr string) (Metrics, er
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s answered %s", addr, resp.Status)
+		return nil, fmt.Errorf("%s responded with %s", addr, resp.Status)
 	}
 	return ParseMetrics(io.LimitReader(resp.Body, metricBytes))
 }

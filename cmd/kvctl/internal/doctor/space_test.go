@@ -18,7 +18,7 @@ func TestDoctorReportsLackOfSpace(t *testing.T) {
 	}{
 		"a full disk": {
 			disk:     &kvpb.DiskSpace{Size: 100 * mib, Free: 2 * mib, Reserve: 80 * mib},
-			severity: doctor.Fault, says: "the disk of n1 has 2.0 % left", try: "make room there",
+			severity: doctor.Fault, says: "the disk of n1 has 2.0 % left", try: "free disk space there",
 		},
 		"a disk that is half free, but below its reserve": {
 			disk:     &kvpb.DiskSpace{Size: 100 * mib, Free: 50 * mib, Reserve: 80 * mib},
@@ -26,7 +26,7 @@ func TestDoctorReportsLackOfSpace(t *testing.T) {
 		},
 		"a stopped copy": {
 			disk:     &kvpb.DiskSpace{Size: 200 * mib, Free: 90 * mib, Reserve: 80 * mib, StoppedCopies: []string{"2/0"}},
-			severity: doctor.Warning, says: "n1 has stopped copying 1 group", try: "make room there",
+			severity: doctor.Warning, says: "n1 has stopped copying 1 group", try: "free disk space there",
 		},
 		"a removal": {
 			shortage: &kvpb.SpaceShortage{Node: "n3", Replicas: 2, Bytes: 5 * mib, Leaving: "n2"},

@@ -33,10 +33,10 @@ func New(ui *cli.Console, t *target.Selector) *Commands { return &Commands{ui, t
 
 // Net returns the command kvctl net.
 func (cs *Commands) Net() *cobra.Command {
-	return cli.Group("net", "cut, slow down and heal links between nodes, and skew their clocks",
-		cs.ruleCommand("partition SIDES", `"n1,n2|n3,n4,n5"`, `split the nodes into sides that cannot reach each other, "n1,n2|n3,n4,n5"; replaces all cuts`, 1, partition),
-		cs.ruleCommand("isolate NODE", "n1", "cut a node off from all others", 1, isolate),
-		cs.ruleCommand("cut LINKS", `"n1->n2"`, `cut links, one way "n1->n2" or both "n1<->n2"`, 1, cut),
+	return cli.Group("net", "inject and heal network partitions, delays, packet loss and clock skew",
+		cs.ruleCommand("partition SIDES", `"n1,n2|n3,n4,n5"`, `partition the network into sides that cannot reach each other, "n1,n2|n3,n4,n5"; replaces earlier partitions`, 1, partition),
+		cs.ruleCommand("isolate NODE", "n1", "isolate a node from all others", 1, isolate),
+		cs.ruleCommand("cut LINKS", `"n1->n2"`, `block links, one way "n1->n2" or both "n1<->n2"`, 1, cut),
 		cs.ruleCommand("delay LINKS TIME", `"n1,n2" 80ms±10ms`, `slow links down, "n1,n2" 80ms±10ms`, 2, delay),
 		cs.ruleCommand("drop LINKS PERCENT", `"n1<->n2" 5%`, `lose packets, and delay the data of connections, "n1,n2" 5%`, 2, drop),
 		cs.skewCommand(), cs.healCommand(), cs.netShowCommand())
@@ -206,7 +206,7 @@ func faults(ctx context.Context, c localcluster.Cluster) ([]link.Rule, error) {
 		}
 		return clusterstate.Rules(f)
 	}
-	return nil, &store.Error{Code: store.Unavailable, Msg: "no node answers"}
+	return nil, &store.Error{Code: store.Unavailable, Msg: "no node responds"}
 }
 
 func (cs *Commands) ruleTable(rules []link.Rule) {

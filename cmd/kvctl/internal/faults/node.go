@@ -51,7 +51,7 @@ func (cs *Commands) breakCommand(use, short, done string, do func(localcluster.C
 					fmt.Fprintf(cs.ui.Out, "%s %s\n", name, done)
 				}
 			}, func(left []string) {
-				cs.ui.Progress("waiting for %s; this ends on Ctrl-C, or after %v (--timeout)", strings.Join(left, ", "), patience)
+				cs.ui.Progress("waiting for %s; stops on Ctrl-C, or after %v (--timeout)", strings.Join(left, ", "), patience)
 			})
 			if err != nil {
 				return err
@@ -132,7 +132,7 @@ func leaders(ctx context.Context, c localcluster.Cluster, keyspace string) ([]st
 	nodes := k.Leaders()
 	switch {
 	case !ok:
-		return nil, &store.Error{Code: store.NoSuchKeyspace, Keyspace: keyspace, Msg: "no node that answers holds a replica of " + keyspace}
+		return nil, &store.Error{Code: store.NoSuchKeyspace, Keyspace: keyspace, Msg: "no reachable node holds a replica of " + keyspace}
 	case k.Mode != store.CP.String():
 		return nil, &store.Error{Code: store.Unsupported, Keyspace: keyspace, Msg: "an ap keyspace has no leader", Try: "the name of a node"}
 	case len(nodes) == 0:

@@ -107,7 +107,7 @@ func read(in io.Reader, take func(message), bad func(error)) error {
 	for lines.Scan() {
 		var m message
 		if err := json.Unmarshal(lines.Bytes(), &m); err != nil {
-			bad(fmt.Errorf("a line is no message: %w", err))
+			bad(fmt.Errorf("a line is not a valid message: %w", err))
 			continue
 		}
 		take(m)

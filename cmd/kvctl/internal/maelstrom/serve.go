@@ -100,7 +100,7 @@ func (s *server) run(ctx context.Context) error {
 		case err := <-over:
 			return err
 		case err := <-ended:
-			return errors.Join(errors.New("the node has ended"), err)
+			return errors.Join(errors.New("the node has stopped"), err)
 		case <-ctx.Done():
 			return nil
 		}

@@ -159,7 +159,7 @@ func TestBadRequestsGetAReasonAndACode(t *testing.T) {
 	if err := p.end(); err != nil {
 		t.Error(err)
 	}
-	for _, want := range []string{"no message", "a body from c1", "no msg_id", "a frame from n9"} {
+	for _, want := range []string{"not a valid message", "a body from c1", "no msg_id", "a frame from n9"} {
 		if !strings.Contains(p.log.String(), want) {
 			t.Errorf("it does not say %q:\n%s", want, p.log.String())
 		}

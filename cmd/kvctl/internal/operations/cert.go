@@ -24,7 +24,7 @@ import (
 
 // Cert returns the command kvctl cert.
 func (cs *Commands) Cert() *cobra.Command {
-	return cli.Group("cert", "certificates for nodes and clients", cs.certCACommand(), cs.certIssueCommand(true), cs.certIssueCommand(false), cs.certShowCommand(), cs.certRotateCommand())
+	return cli.Group("cert", "manage TLS certificates for nodes and clients (mTLS)", cs.certCACommand(), cs.certIssueCommand(true), cs.certIssueCommand(false), cs.certShowCommand(), cs.certRotateCommand())
 }
 
 func (cs *Commands) certCACommand() *cobra.Command {
@@ -80,7 +80,7 @@ func (cs *Commands) certIssueCommand(node bool) *cobra.Command {
 
 func (cs *Commands) certShowCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "show DIR", Short: "whose certificate is in a directory, and when it ends", Args: cli.RangeArgs(1, 1),
+		Use: "show DIR", Short: "show the owner and the expiry date of the certificate in a directory", Args: cli.RangeArgs(1, 1),
 		Example: `  kvctl cert show ./n1`,
 		RunE:    func(_ *cobra.Command, args []string) error { return cs.showCert(args[0], "") },
 	}
@@ -219,7 +219,7 @@ func (cs *Commands) rotateCACommand() *cobra.Command {
 3. kvctl cert rotate ca %[1]s --finish`, args[0], certs.CAFile))
 		},
 	}
-	cmd.Flags().BoolVar(&finish, "finish", false, "trust the old CA no more")
+	cmd.Flags().BoolVar(&finish, "finish", false, "stop trusting the old CA")
 	return cmd
 }
 

@@ -24,13 +24,13 @@ func (cs *Commands) Doctor() *cobra.Command {
 	return &cobra.Command{
 		Use: "doctor", Short: "find the problems of a cluster, and what to try", Args: cli.RangeArgs(0, 0),
 		Long: `doctor checks every node and the links between them, and prints each problem with what to try.
-The effects of a failed node stand below it.
+The effects of a failed node are listed below it.
 With -o json each effect on a group is a finding with the field caused_by, and each finding
 has its advice as steps for a program.
 
 A fault means that the cluster cannot serve everything it should, or has lost a copy of data;
 the exit status is then 7. Warnings do not change the exit status. For nodes that publish
-metrics (--admin), doctor also checks the disk and the requests that were refused.`,
+metrics (--admin), doctor also checks the disk and the number of rejected requests.`,
 		Example: `  kvctl doctor
   kvctl doctor -o json
   kvctl doctor --seeds 10.0.0.1:7400`,
@@ -115,8 +115,8 @@ func (cs *Commands) Top() *cobra.Command {
 	var once bool
 	cmd := &cobra.Command{
 		Use: "top", Short: "live cluster status and load", Args: cli.RangeArgs(0, 0),
-		Long: `top shows the load and latency of each node, the leader and the lag of each group, links that are cut
-or slowed on purpose, and the findings of kvctl doctor, except broken links. It updates them until you quit.
+		Long: `top shows the load and latency of each node, the leader and the lag of each group, injected
+network faults, and the findings of kvctl doctor, except broken links. It updates them until you quit.
 
 On a terminal it fills the screen: q quits, s changes the order, p or the space bar pauses.
 Otherwise, and with -o json, it prints one update after another. The load comes from the metrics of

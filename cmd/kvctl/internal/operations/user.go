@@ -17,19 +17,19 @@ import (
 
 // User returns the command kvctl user.
 func (cs *Commands) User() *cobra.Command {
-	return cli.Group("user", "users of a cluster with certificates", cs.userAddCommand(), cs.userTokenCommand(), cs.userRemoveCommand(), cs.userListCommand())
+	return cli.Group("user", "manage users and authentication tokens (requires TLS)", cs.userAddCommand(), cs.userTokenCommand(), cs.userRemoveCommand(), cs.userListCommand())
 }
 
 // Role returns the command kvctl role.
 func (cs *Commands) Role() *cobra.Command {
-	return cli.Group("role", "what users may do", cs.roleGrantCommand(), cs.roleRevokeCommand(), cs.roleListCommand())
+	return cli.Group("role", "manage roles and their permissions (RBAC)", cs.roleGrantCommand(), cs.roleRevokeCommand(), cs.roleListCommand())
 }
 
 func (cs *Commands) userAddCommand() *cobra.Command {
 	var roles []string
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "add a user, or replace the roles of one", Args: cli.RangeArgs(1, 1),
-		Long: "add a user, or replace the roles of one\n\nA cluster without users lets every client with a certificate do everything. The first user ends that: whoever adds it becomes a user with all rights.",
+		Long: "add a user, or replace the roles of one\n\nA cluster without users lets every client with a certificate do everything. Adding the first user enables access control, and makes you a user with all permissions.",
 		Example: `  kvctl user add alice
   kvctl user add bob --role readers,eu-team`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -38,9 +38,9 @@ func (cs *Commands) userAddCommand() *cobra.Command {
 				return err
 			}
 			return cs.ui.Show(map[string]any{"name": args[0], "roles": append([]string{}, roles...), "you": added.GetYou()}, func() {
-				fmt.Fprintf(cs.ui.Out, "%s is a user; kvctl role grant %s KEYSPACE/PREFIX read,write gives rights\n", args[0], args[0])
+				fmt.Fprintf(cs.ui.Out, "%s is a user; kvctl role grant %s KEYSPACE/PREFIX read,write grants permissions\n", args[0], args[0])
 				if added.GetYou() != "" {
-					fmt.Fprintf(cs.ui.Out, "rights apply from now on, and you are %s, with all of them\n", added.GetYou())
+					fmt.Fprintf(cs.ui.Out, "permissions are now enforced; you are %s and have all permissions\n", added.GetYou())
 				}
 			})
 		},
@@ -53,7 +53,7 @@ func (cs *Commands) userAddCommand() *cobra.Command {
 func (cs *Commands) userTokenCommand() *cobra.Command {
 	revoke := ""
 	cmd := &cobra.Command{
-		Use: "token NAME", Short: "create a token, by which a client without a certificate is the user", Args: cli.RangeArgs(1, 1),
+		Use: "token NAME", Short: "create a token that authenticates a client without a certificate", Args: cli.RangeArgs(1, 1),
 		Example: `  kvctl user token alice
   kvctl user token alice --revoke 3f9a01bc`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -72,20 +72,20 @@ func (cs *Commands) userTokenCommand() *cobra.Command {
 			return cs.ui.Show(map[string]string{"user": args[0], "id": token.GetId(), "token": token.GetSecret()}, func() { fmt.Fprintln(cs.ui.Out, token.GetSecret()) })
 		},
 	}
-	cmd.Flags().StringVar(&revoke, "revoke", "", "make the token with this ID invalid, as listed by kvctl user list")
+	cmd.Flags().StringVar(&revoke, "revoke", "", "revoke the token with this ID, as listed by kvctl user list")
 	return cmd
 }
 
 func (cs *Commands) userRemoveCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "remove NAME", Short: "remove a user and all tokens of it", Args: cli.RangeArgs(1, 1),
+		Use: "remove NAME", Short: "remove a user and revoke its tokens", Args: cli.RangeArgs(1, 1),
 		Example: `  kvctl user remove alice`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, err := target.CallAdmin(cmd.Context(), cs.target, kvpb.AdminClient.RemoveUser, &kvpb.RemoveUserRequest{Name: args[0]})
 			if err != nil {
 				return err
 			}
-			return cs.ui.Show(map[string]string{"removed": args[0]}, func() { fmt.Fprintf(cs.ui.Out, "%s is no user any more\n", args[0]) })
+			return cs.ui.Show(map[string]string{"removed": args[0]}, func() { fmt.Fprintf(cs.ui.Out, "%s is no longer a user\n", args[0]) })
 		},
 	}
 }
@@ -144,10 +144,10 @@ func keysOf(arg string) (keyspace, prefix string, err error) {
 
 func (cs *Commands) roleGrantCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "grant NAME KEYSPACE/PREFIX read,write", Short: "let a user or role use the keys with a prefix", Args: cli.RangeArgs(3, 3),
-		Long: `let a user or role use the keys with a prefix
+		Use: "grant NAME KEYSPACE/PREFIX read,write", Short: "grant a user or role permissions on a key prefix", Args: cli.RangeArgs(3, 3),
+		Long: `grant a user or role permissions on a key prefix
 
-Each user has the role of its own name. Rights are read, write, admin (change and delete the keyspace) and faults. '*' is every keyspace and the cluster itself.`,
+Each user has the role of its own name. The permissions are read, write, admin (change and delete the keyspace) and faults. '*' is every keyspace and the cluster itself.`,
 		Example: `  kvctl role grant alice orders/eu/ read,write
   kvctl role grant readers orders read
   kvctl role grant operators '*' admin,faults`,
@@ -159,7 +159,7 @@ Each user has the role of its own name. Rights are read, write, admin (change an
 
 func (cs *Commands) roleRevokeCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "revoke NAME KEYSPACE/PREFIX", Short: "take back what was granted for a prefix", Args: cli.RangeArgs(2, 2),
+		Use: "revoke NAME KEYSPACE/PREFIX", Short: "revoke the permissions on a key prefix", Args: cli.RangeArgs(2, 2),
 		Example: `  kvctl role revoke alice orders/eu/`,
 		RunE:    func(cmd *cobra.Command, args []string) error { return cs.grant(cmd.Context(), args[0], args[1], nil) },
 	}
@@ -181,7 +181,7 @@ func (cs *Commands) grant(ctx context.Context, role, keys string, rights []strin
 	}
 	return cs.ui.Show(grantJSON{role, keyspace, prefix, append([]string{}, parsed.Names()...)}, func() {
 		if parsed == 0 {
-			fmt.Fprintf(cs.ui.Out, "%s has no rights to %s any more\n", role, keys)
+			fmt.Fprintf(cs.ui.Out, "%s no longer has permissions on %s\n", role, keys)
 			return
 		}
 		fmt.Fprintf(cs.ui.Out, "%s may %s %s\n", role, strings.Join(parsed.Names(), ", "), keys)
@@ -198,7 +198,7 @@ type grantJSON struct {
 
 func (cs *Commands) roleListCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "list the roles with their rights", Args: cli.RangeArgs(0, 0),
+		Use: "list", Short: "list the roles with their permissions", Args: cli.RangeArgs(0, 0),
 		Example: `  kvctl role list
   kvctl role list -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -125,7 +125,7 @@ func (s *scanner) readRecord(r *record) (malformed string) {
 			s.text = s.text[:start+len(bytes.TrimRight(s.text[start:], " "))]
 		}
 		if quoted && len(s.text) > start {
-			malformed = "a quoted cell goes on after its closing quote"
+			malformed = "a quoted cell has text after its closing quote"
 		}
 		if s.ends = append(s.ends, len(s.text)); end != s.delimiter {
 			return malformed

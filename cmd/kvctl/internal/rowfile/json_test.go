@@ -26,7 +26,7 @@ func TestJSONIsReadInEveryArrangement(t *testing.T) {
 		{text: rowA + "\r" + rowA + "\r", rows: "a=1|a=1"},
 		{text: "\n" + rowA + "\n \n", rows: "a=1", skipped: 2},
 		{text: "[]\n"},
-		{text: rowA + rowA + "\n" + rowA, rows: "a=1", says: "line 1: the line goes on"},
+		{text: rowA + rowA + "\n" + rowA, rows: "a=1", says: "line 1: the line has text after"},
 		{text: "[" + rowB + ",\n7," + rowA + "]", rows: "b=Mg==|a=1", says: `line 5 (object 2): "7" is not a JSON object`},
 		{text: "[" + rowA + ",\n\n{key:1}]", rows: "a=1", says: "line 3: the JSON is not valid"},
 		{text: "[" + rowA + ",]", rows: "a=1", says: "no comma before"},

@@ -129,7 +129,7 @@ func (p *jsonParser) decode(text []byte, v any) *store.Error {
 		return describeJSONError(err)
 	}
 	if p.decoder.InputOffset() < end {
-		return invalid(tryLine, "the line goes on after its object")
+		return invalid(tryLine, "the line has text after its object")
 	}
 	return nil
 }

@@ -140,7 +140,7 @@ func countBreaks(text []byte) int { return bytes.Count(text, []byte("\n")) }
 
 var (
 	errStopped = errors.New("the caller wants no more objects")
-	errMixed   = invalid("a file for each part", "the JSON goes on with a value of another kind")
+	errMixed   = invalid("a file for each part", "the JSON continues with a value of another kind")
 )
 
 // document splits JSON whose line breaks have no meaning. It holds one object in memory at a time.

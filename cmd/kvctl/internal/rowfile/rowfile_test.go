@@ -81,7 +81,7 @@ func TestColumnsAreSelectedAndBadInputIsNamed(t *testing.T) {
 		{"key,value\na,\"1\n2\"\nb,1,5\nc,3\n", Options{}, "line 4: the row has 3 cells, the table has 2 columns|c=3"},
 		{"key,value\na\n", Options{}, "line 2: the row ends before column 2"},
 		{"key,value\na,\"1\nb,2\n", Options{}, "line 2: a quote is never closed"},
-		{"key,value\na,\"1\"x\n", Options{}, "line 2: a quoted cell goes on"},
+		{"key,value\na,\"1\"x\n", Options{}, "line 2: a quoted cell has text after"},
 		{"key,value\na,1\nkey,value\n", Options{}, "line 3: the row repeats the header"},
 		{"key,value\na,\"" + strings.Repeat("x", maxRecord+2*bufferBytes), Options{Delimiter: ","}, "line 2: the row has more than 16 MiB"},
 		{"PK\x03\x04", Options{}, "a workbook"},

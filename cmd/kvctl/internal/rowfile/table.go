@@ -60,7 +60,7 @@ func (t *table) nextRecord(s *scanner) (record, error) {
 		case t.repeatsHeader(r):
 			s.skipped += r.lines
 		default:
-			return r, badLine(r.line, invalid("an import of each file by itself", "a file with other columns was appended here"))
+			return r, badLine(r.line, invalid("a separate import for each file", "a file with other columns was appended here"))
 		}
 	}
 }

@@ -128,7 +128,7 @@ func (cs *Commands) balanceWaitCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "wait", Short: "wait until no replica has to move any more", Args: cli.RangeArgs(0, 0),
 		Long: "Wait until the replicas are balanced or, if balancing is paused, until the moves in progress are\n" +
-			"complete. Balancing goes on if the command gives up.",
+			"complete. Balancing continues if the command times out.",
 		Example: `  kvctl cluster balance wait
   kvctl cluster balance wait --timeout 2h`,
 		RunE: cs.target.Run(func(ctx context.Context, c localcluster.Cluster, _ []string) error {
@@ -160,7 +160,7 @@ func (cs *Commands) awaitBalance(ctx context.Context, c localcluster.Cluster) (b
 	}
 	return balancePlan{}, &store.Error{
 		Code: store.Unavailable, Op: "balance", Cause: context.Cause(ctx),
-		Msg: "the wait has ended, and the cluster goes on; " + last, Try: "kvctl cluster balance plan",
+		Msg: "stopped waiting, but balancing continues; " + last, Try: "kvctl cluster balance plan",
 	}
 }
 

@@ -43,9 +43,9 @@ func (cs *Commands) startCommand() *cobra.Command {
 	var patience time.Duration
 	cmd := &cobra.Command{
 		Use: "start", Short: "start a new cluster, or a stopped one again", Args: cli.RangeArgs(0, 0),
-		Long: "Start a new cluster, or a stopped one again. The command ends with the addresses of the seeds,\n" +
-			"the page, the HTTP API and the Redis protocol, and a command to try for each.\n\n" +
-			"With --port 7400, n1 has its seed at 7400, the page at 7403, HTTP at 7404 and Redis at 7405.\n" +
+		Long: "Start a new cluster, or a stopped one again. The command prints the addresses of the seeds,\n" +
+			"the web UI, the HTTP API and the Redis protocol, and a command to try for each.\n\n" +
+			"With --port 7400, n1 has its seed at 7400, the web UI at 7403, HTTP at 7404 and Redis at 7405.\n" +
 			"The ports of n2 begin at 7410, and so on.",
 		Example: `  kvctl cluster start
   kvctl cluster start --port 7400
@@ -166,9 +166,9 @@ func (cs *Commands) certsCommand() *cobra.Command {
 func (cs *Commands) secureCommand() *cobra.Command {
 	var patience time.Duration
 	cmd := &cobra.Command{
-		Use: "secure", Short: "give certificates to a cluster that has none, while it is in use", Args: cli.RangeArgs(0, 0),
+		Use: "secure", Short: "enable TLS on a running cluster", Args: cli.RangeArgs(0, 0),
 		Long: "Create certificates for a cluster that has none, and restart each of its nodes twice, one after\n" +
-			"the other. Clients can go on reading and writing, and need no certificates until the cluster has\n" +
+			"the other. Clients can keep reading and writing, and need no certificates until the cluster has\n" +
 			"users. If the command is interrupted, repeat it.",
 		Example: `  kvctl cluster secure
   kvctl cluster secure --name test`,
@@ -289,8 +289,8 @@ func (cs *Commands) ClusterRemove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "remove NODE [--dead] | [NODE] --cancel", Short: "remove a node permanently", Args: cli.RangeArgs(0, 1),
 		Long: "Remove a node. Its leaderships and its replicas move to other nodes first; then its process\n" +
-			"ends. Its name and its data directory cannot be used again. With --dead nothing waits for the\n" +
-			"node, and the ap writes that only it holds are lost. A removal is refused if a group would lose\n" +
+			"exits. Its name and its data directory cannot be used again. With --dead nothing waits for the\n" +
+			"node, and the ap writes that only it holds are lost. A removal is rejected if a group would lose\n" +
 			"its majority or its only copy. Until the node is out, --cancel lets it stay, except after --dead.\n" +
 			"Without NODE it cancels all removals at once.",
 		Example: `  kvctl cluster remove n2
@@ -317,7 +317,7 @@ func (cs *Commands) ClusterRemove() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&dead, "dead", false, "the node is lost and will not come back")
-	cmd.Flags().BoolVar(&cancel, "cancel", false, "end a removal that is in progress, and let the node stay")
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "cancel a removal that is in progress, and keep the node")
 	cmd.Flags().DurationVar(&patience, "timeout", 2*time.Minute, "how long to wait; the removal continues after that")
 	return cmd
 }

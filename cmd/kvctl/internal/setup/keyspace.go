@@ -138,8 +138,8 @@ func (cs *Commands) createCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&r.Mode, "mode", "", "cp (Raft, linearizable) or ap (always writable, causal)")
-	f.IntVar(&replicas, "replicas", 0, "nodes that hold each group (default: all, at most 5)")
-	f.IntVar(&groups, "groups", 1, "number of shards, which can be changed later")
+	f.IntVar(&replicas, "replicas", 0, "replication factor: nodes that hold each group (default: all, at most 5)")
+	f.IntVar(&groups, "groups", 1, "number of groups (shards), which can be changed later")
 	f.Var(&quota, "quota", quotaUsage)
 	f.StringVar(&r.LeaderZone, "leader-zone", "", "cp: the zone (kvnode --zone) that leaders prefer")
 	f.StringVar(&r.Conflict, "conflict", "", "ap: "+strings.Join(store.PolicyNames, ", ")+" (default lww)")

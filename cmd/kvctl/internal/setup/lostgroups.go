@@ -36,15 +36,15 @@ func (cs *Commands) keyspaceRecoverCommand() *cobra.Command {
 	var chosen []uint
 	var consent *cli.Confirmation
 	cmd := &cobra.Command{
-		Use: "recover NAME --from FILE | --empty", Short: "start the groups again that have lost all replicas", Args: cli.RangeArgs(1, 1),
+		Use: "recover NAME --from FILE | --empty", Short: "recreate groups that have lost all replicas", Args: cli.RangeArgs(1, 1),
 		Long: `recover starts the lost groups of a keyspace again, with their data in a backup or empty. The other
-groups keep their data and go on serving. A group is lost if no node that answers has its data.
+groups keep their data and continue to serve. A group is lost if no reachable node has its data.
 
 All writes of these groups that are not in the backup are lost, even if a former member returns. So bring a
 member back if you can. A group serves once it has all of its saved data. If the command is interrupted,
 repeat it. Afterwards remove the lost nodes, with kvctl cluster remove NODE --dead.
 
-Make sure first that the members of these groups do not run. A member that is only cut off keeps serving
+Make sure first that the members of these groups do not run. A member that is only partitioned keeps serving
 the clients that reach it. Your confirmation, or --yes, states that they are gone.`,
 		Example: `  kvctl keyspace recover orders --from cluster.backup
   kvctl keyspace recover cache --empty --group 2,5 --yes`,
@@ -80,7 +80,7 @@ func (r *groupRecovery) findLost(ctx context.Context, c localcluster.Cluster, ch
 	}
 	k, ok := state.Keyspace(r.Keyspace)
 	if !ok {
-		return &store.Error{Code: store.NoSuchKeyspace, Keyspace: r.Keyspace, Msg: "no node that answers knows a keyspace " + r.Keyspace}
+		return &store.Error{Code: store.NoSuchKeyspace, Keyspace: r.Keyspace, Msg: "no reachable node knows a keyspace " + r.Keyspace}
 	}
 	lost := k.LostGroups()
 	for _, number := range chosen {
@@ -114,7 +114,7 @@ func (cs *Commands) confirmRecovery(ctx context.Context, consent *cli.Confirmati
 	question := "give up " + r.loss() + "?"
 	if len(r.silent) > 0 {
 		members := format.List(slices.Sorted(slices.Values(r.silent)))
-		cs.ui.Progress("%s must not run: a member that is only cut off goes on serving old data, "+
+		cs.ui.Progress("%s must not run: a member that is only partitioned keeps serving stale data, "+
 			"grants locks that others hold, and acknowledges writes that are then lost", members)
 		question = "declare " + members + " gone, and " + question
 	}

@@ -94,7 +94,7 @@ func (cs *Commands) NodeRecover() *cobra.Command {
 			"left, use kvctl cluster recover: after this command the others refuse to serve these groups.\n\n" +
 			"Then start the node, add new ones (kvctl cluster add), and remove the lost ones\n" +
 			"(kvctl cluster remove NODE --dead). Earlier tokens, watches and exactly-once sessions of cp keyspaces\n" +
-			"are refused. The lost nodes must not return with their data: delete their data directories.",
+			"are rejected. The lost nodes must not return with their data: delete their data directories.",
 		Example: `  kvctl node recover n1
   kvctl node recover n1 --yes
   kvctl node recover --data /var/lib/dialkv --yes`,

@@ -69,7 +69,7 @@ Every member reads all its rows and computes a digest for each of 256 buckets of
 that have applied the same writes must have the same digests; otherwise one of them has wrong data.
 Nothing is repaired: remove the damaged node from the cluster and add a new one, which copies the
 data. Under constant writes the replicas may never have applied the same writes at the same time;
-scrub then ends with an error. The exit status is 7 if any bucket differs.`,
+scrub then fails. The exit status is 7 if any bucket differs.`,
 		RunE: cs.target.Run(func(ctx context.Context, c localcluster.Cluster, args []string) error {
 			out, err := cs.scrub(ctx, c, args[0])
 			if err != nil {

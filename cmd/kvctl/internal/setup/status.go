@@ -71,7 +71,7 @@ func (cs *Commands) statusTable(s clusterstate.State) {
 		if answered := func(n clusterstate.Node) bool {
 			return n.State == "ready" || n.State == "starting" || n.State == clusterstate.NoQuorum
 		}; !slices.ContainsFunc(s.Nodes, answered) {
-			fmt.Fprintln(cs.ui.Out, "no node answers, so the keyspaces are not known")
+			fmt.Fprintln(cs.ui.Out, "no node responds, so the keyspaces are not known")
 			return
 		}
 		fmt.Fprintln(cs.ui.Out, "no keyspaces")
@@ -234,10 +234,10 @@ type pageJSON struct {
 func (cs *Commands) pageCommand() *cobra.Command {
 	at := ""
 	cmd := &cobra.Command{
-		Use: "page", Short: "print a link that opens the page of a node in a browser", Args: cli.RangeArgs(0, 0),
-		Long: "Print a link to the page of a node that runs with --web. If the node has certificates, the link\n" +
-			"works once, and the page then does everything as you. It shows the keys that you may read. Its\n" +
-			"console needs the rights read and admin to everything.",
+		Use: "page", Short: "print a link that opens the web UI of a node", Args: cli.RangeArgs(0, 0),
+		Long: "Print a link to the web UI of a node that runs with --web. If the node has certificates, the link\n" +
+			"works once, and logs you in as your user. The web UI shows the keys that you may read. Its\n" +
+			"console needs read and admin permissions on '*'.",
 		Example: `  kvctl cluster page
   kvctl cluster page --at n1 --seeds 10.0.0.1:7400 --certs ./alice`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -253,7 +253,7 @@ func (cs *Commands) pageCommand() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&at, "at", "", "the node whose page to open (default: the first that answers and has one)")
+	cmd.Flags().StringVar(&at, "at", "", "the node whose web UI to open (default: the first that responds and has one)")
 	cs.target.CompleteNodes(cmd, "at")
 	return cmd
 }
@@ -269,7 +269,7 @@ func openPage(ctx context.Context, c localcluster.Cluster, at string) (pageJSON,
 			}
 		}
 	}
-	var last error = &store.Error{Code: store.Unavailable, Msg: "no node answers", Try: "kvctl cluster status"}
+	var last error = &store.Error{Code: store.Unavailable, Msg: "no node responds", Try: "kvctl cluster status"}
 	for _, name := range nodes {
 		admin, err := c.Admin(name)
 		if err != nil {

@@ -28,8 +28,8 @@ func (cs *Commands) upgradeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "upgrade", Short: "finish an upgrade: raise the cluster version", Args: cli.RangeArgs(0, 0),
 		Long: "Finish an upgrade, once all nodes run this release. Until then the cluster keeps its version, uses only\n" +
-			"what that allows, and can go back. Afterwards it cannot. Clients can go on reading and writing.\n" +
-			"Nothing is changed unless every node answers and knows the new version. If the command is\n" +
+			"that version's features, and can be downgraded. Afterwards it cannot. Clients can keep reading and writing.\n" +
+			"Nothing is changed unless every node responds and knows the new version. If the command is\n" +
 			"interrupted, repeat it.",
 		Example: `  kvctl cluster upgrade --dry-run
   kvctl cluster upgrade --yes --seeds 10.0.0.1:7400 --certs ./alice`,
@@ -89,9 +89,9 @@ func upgradeOf(r *kvpb.FinishUpgradeResponse) upgrade {
 		u.Nodes = append(u.Nodes, nodeFormat{name, n.GetVersion(), formatName(n.GetFormat()), n.GetClusterVersion()})
 		switch {
 		case !n.GetAnswers():
-			u.waiting = append(u.waiting, name+" does not answer")
+			u.waiting = append(u.waiting, name+" does not respond")
 			u.silent = append(u.silent, name)
-			u.try = append(u.try, "start "+name+"; if it is gone for good, kvctl doctor says whether it can be removed")
+			u.try = append(u.try, "start "+name+"; if it is permanently lost, kvctl doctor says whether it can be removed")
 		case n.GetFormat() == kvpb.Format_FORMAT_UNSPECIFIED:
 			u.waiting = append(u.waiting, name+" runs an earlier release")
 			u.try = append(u.try, "restart "+name+" with this release")
@@ -133,7 +133,7 @@ func callUpgrade(ctx context.Context, c localcluster.Cluster, dryRun bool) (upgr
 			failure = err
 		} else if failure == nil {
 			return &store.Error{
-				Code: store.Unavailable, Op: "upgrade", Msg: "all nodes that answer run an earlier release",
+				Code: store.Unavailable, Op: "upgrade", Msg: "all reachable nodes run an earlier release",
 				Try: fmt.Sprintf("restart one node after the other with this release; then %v again", advice.Upgrade()),
 			}
 		}
@@ -161,7 +161,7 @@ func confirmUpgrade(cmd *cobra.Command, consent *cli.Confirmation, u upgrade) er
 	if err := consent.Check(cmd); err != nil {
 		return err
 	}
-	return consent.Ask(cmd.Context(), "finish the upgrade of "+format.Count(len(u.Nodes), "node")+"? There is no way back to an earlier release.")
+	return consent.Ask(cmd.Context(), "finish the upgrade of "+format.Count(len(u.Nodes), "node")+"? You cannot downgrade afterwards.")
 }
 
 // upgradePause is the time between two calls that continue an upgrade.
@@ -204,6 +204,6 @@ func (cs *Commands) upgradeTable(u upgrade) {
 		fmt.Fprintf(cs.ui.Out, "%s the upgrade is finished: all nodes use cluster version %d\n", cs.ui.Green("✓"), u.ClusterVersion)
 		return
 	}
-	fmt.Fprintf(cs.ui.Out, "all nodes are ready; kvctl cluster upgrade raises the cluster to version %d, and then there is no way back\n",
+	fmt.Fprintf(cs.ui.Out, "all nodes are ready; kvctl cluster upgrade raises the cluster to version %d, after which you cannot downgrade\n",
 		u.NewestVersion)
 }

@@ -29,7 +29,7 @@ func TestUpgradeNamesANodeThatIsDownAndFinishesWithIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = checkUpgrade(ctx, c, time.Minute)
-		if !errors.Is(err, store.Unavailable) || !strings.Contains(err.Error(), "nothing was changed: n3 does not answer") || !strings.Contains(store.AsError(err).Try, "start n3") {
+		if !errors.Is(err, store.Unavailable) || !strings.Contains(err.Error(), "nothing was changed: n3 does not respond") || !strings.Contains(store.AsError(err).Try, "start n3") {
 			t.Errorf("without n3: %v", err)
 		}
 

@@ -123,7 +123,7 @@ func (r *remote) clusterOfSeeds(ctx context.Context) (string, error) {
 	case len(ids) > 1 && len(seeds[ids[0]]) == len(seeds[ids[1]]):
 		return "", &store.Error{
 			Code: store.Invalid, Try: "--seeds with nodes of one cluster only",
-			Msg: fmt.Sprintf("the seeds are of different clusters: %s of %.8s, and %s of %.8s", seeds[ids[0]][0], ids[0], seeds[ids[1]][0], ids[1]),
+			Msg: fmt.Sprintf("the seeds belong to different clusters: %s to %.8s, and %s to %.8s", seeds[ids[0]][0], ids[0], seeds[ids[1]][0], ids[1]),
 		}
 	}
 	return ids[0], nil

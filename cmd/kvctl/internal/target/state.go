@@ -186,14 +186,14 @@ func OnAnyNode(ctx context.Context, c localcluster.Cluster, ask func(kvpb.AdminC
 func NoneAnswers(c localcluster.Cluster) error {
 	r, ok := c.(*remote)
 	if !ok {
-		return &store.Error{Code: store.Unavailable, Msg: "no node answers", Try: "kvctl cluster status, kvctl cluster start"}
+		return &store.Error{Code: store.Unavailable, Msg: "no node responds", Try: "kvctl cluster status, kvctl cluster start"}
 	}
 	var nodes []string
 	for _, n := range r.Topology.Nodes {
 		nodes = append(nodes, n.Name+" at "+n.Addr)
 	}
 	return &store.Error{
-		Code: store.Unavailable, Msg: "no node answers at its own address: " + strings.Join(nodes, ", "),
+		Code: store.Unavailable, Msg: "no node responds at its own address: " + strings.Join(nodes, ", "),
 		Try: "a machine that reaches these addresses; a balancer or a tunnel to a seed is not enough",
 	}
 }

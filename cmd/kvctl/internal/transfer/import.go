@@ -91,7 +91,7 @@ func (im *importer) prepare(ctx context.Context, probes map[uint32]string) error
 			return err
 		case errors.Is(err, store.TooStale):
 			gaveUp.Store(true)
-			warn.Do(func() { im.Warn("a replica does not answer; values that only it holds are not replaced") })
+			warn.Do(func() { im.Warn("a replica does not respond; values that only it holds are not replaced") })
 		}
 		return nil // if the group cannot be used, the writes say why
 	})

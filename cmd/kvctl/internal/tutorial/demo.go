@@ -109,11 +109,11 @@ func (d *demo) command() *cobra.Command {
 	f.IntVarP(&nodes, "nodes", "n", 5, "number of nodes")
 	f.BoolVar(&tour, "tour", false, "play the tour, even on a terminal")
 	f.StringVar(&d.report, "keep", "demo-report", "directory for the tour's report and histories")
-	f.StringVar(&d.web, "web", webAt, "loopback address of the web page, or none (without --web: another port if this one is taken, and no page with --tour)")
-	f.Var(&ownLessons, "lesson", "file of a lesson that the page shows beside its own; may be repeated (default: none)")
-	f.StringArrayVar(&challenges, "challenge", nil, "file of a challenge that the page offers after the built-in ones; may be repeated (default: none)")
+	f.StringVar(&d.web, "web", webAt, "loopback address of the web UI, or none (without --web: another port if this one is taken, and no web UI with --tour)")
+	f.Var(&ownLessons, "lesson", "file of a lesson that the web UI offers besides the built-in ones; may be repeated (default: none)")
+	f.StringArrayVar(&challenges, "challenge", nil, "file of a challenge that the web UI offers after the built-in ones; may be repeated (default: none)")
 	f.Var((*oneFile)(&homework), "homework",
-		"file of a homework: the page offers only its challenges, in the variant of the student (default: none)")
+		"homework file: the web UI offers only its challenges, in the variant of the student (default: none)")
 	f.StringVar(&d.classroom, "classroom", "", "let students vote on the questions of lessons, at this address of this machine (without a value: its first address, port 7071)")
 	f.Lookup("classroom").NoOptDefVal = ownAddress
 	f.Int64Var(&d.seed, "seed", 0, "seed for the tour's load and faults (default: random)")
@@ -192,7 +192,7 @@ func (d *demo) greeting(ctx context.Context, up time.Duration) string {
 		d.ui.Green("✓"), len(d.cluster.Nodes()), format.Duration(up), orders, format.Dash(leader), term, carts, len(d.carts.Members(0)))
 }
 
-const shellHelp = `commands, each with --help (Tab completes, Ctrl-C ends a command):
+const shellHelp = `commands, each with --help (Tab completes, Ctrl-C stops a command):
   put orders/k1 v1        get orders/k1 --level eventual --at n1 --explain
   put carts/u1 milk       get carts/u1
   cas orders/k1 v1 v2     delete orders/k1     incr orders/n 5     put orders/tmp x --ttl 5s

@@ -40,7 +40,7 @@ func checkWeb(addr string) error {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--web %q is not host:port", addr), Cause: err, Try: "--web 127.0.0.1:7070"}
 	}
 	if ip := net.ParseIP(host); host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--web %s can be reached from other machines, and the page has no authentication", addr), Try: "--web 127.0.0.1:7070"}
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--web %s can be reached from other machines, and the web UI has no authentication", addr), Try: "--web 127.0.0.1:7070"}
 	}
 	return nil
 }
@@ -54,7 +54,7 @@ func (d *demo) loadChallenges(homework string, files []string) (err error) {
 			flag = "--homework"
 		}
 		return &store.Error{
-			Code: store.Invalid, Msg: flag + " needs the page, which the tour does not open by itself",
+			Code: store.Invalid, Msg: flag + " needs the web UI, which the tour does not start by default",
 			Try: "kvctl demo on a terminal, without --tour, or with --web 127.0.0.1:7070",
 		}
 	}
@@ -133,7 +133,7 @@ func (d *demo) classroomAddress(cmd *cobra.Command, args []string) error {
 // and Invalid if --lesson or --classroom is given without a page.
 func (d *demo) checkLessons(files ...string) error {
 	if (len(files) > 0 || d.classroom != "") && !hasPage(d.web) {
-		return &store.Error{Code: store.Invalid, Msg: "--lesson and --classroom need the page, which the tour does not open by itself", Try: "kvctl demo on a terminal, without --tour, or with --web 127.0.0.1:7070"}
+		return &store.Error{Code: store.Invalid, Msg: "--lesson and --classroom need the web UI, which the tour does not start by default", Try: "kvctl demo on a terminal, without --tour, or with --web 127.0.0.1:7070"}
 	}
 	for _, file := range files {
 		e, data, err := experiment(file)
@@ -141,7 +141,7 @@ func (d *demo) checkLessons(files ...string) error {
 			return err
 		}
 		if e.Needs == nil {
-			return &store.Error{Code: store.Invalid, Op: "lab", Msg: file + " needs no cluster, so the page has nothing to show", Try: "kvctl lab run " + file}
+			return &store.Error{Code: store.Invalid, Op: "lab", Msg: file + " needs no cluster, so the web UI has nothing to show", Try: "kvctl lab run " + file}
 		}
 		printWarnings(d.ui, e.Warnings)
 		d.lessons = append(d.lessons, lessons.File{Name: file, Data: data})

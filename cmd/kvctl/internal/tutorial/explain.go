@@ -27,26 +27,26 @@ type levelText struct {
 
 const (
 	anyApplied  = "any replica that has applied everything in the session's token"
-	anyCovering = "any replica that has everything in the session's token; otherwise the replica waits, and then another one is asked; the read fails with SessionUnreachable or, if all members answered and none has it, with WritesLost"
+	anyCovering = "any replica that has everything in the session's token; otherwise the replica waits, and then another one is asked; the read fails with SessionUnreachable or, if all members responded and none has it, with WritesLost"
 	bothSides   = "each side serves the sessions whose tokens it covers"
 )
 
 var levelTexts = map[store.Level]levelText{
 	store.Strong: {
-		Promise:     "linearizable: every operation on a group takes effect at one instant between call and answer",
+		Promise:     "linearizable: every operation on a group takes effect at one instant between request and response",
 		Allows:      "none on a single key",
 		CP:          "any replica: it gets a read index, which a majority of the voters confirms after the read began, and waits until it has applied that index",
 		CPPartition: "the majority serves; the minority returns Unavailable at the deadline, never a stale value",
-		AP:          "refused at once: LevelUnsupported", APPartition: "the same",
+		AP:          "rejected at once: LevelUnsupported", APPartition: "the same",
 		Cost: "a round trip to a majority, shared by all reads that are waiting when it begins; on a follower one more round trip, to the leader",
 		Show: "kvctl get orders/k --level strong --explain",
 	},
 	store.Quorum: {
-		Promise:     "the newest state that a majority has; by itself not linearizable",
+		Promise:     "the newest state that a majority has; not linearizable on its own",
 		Allows:      "a write that is still in progress is seen by one read and missed by the next; on lww, wrong clocks let the earlier of two acknowledged writes win",
 		CP:          "served as strong, which level_served shows",
 		CPPartition: "the majority serves; the minority returns Unavailable at the deadline",
-		AP:          "the merged values of a majority of the members, with every w=majority write that was acknowledged before the read began; scans are refused",
+		AP:          "the merged values of a majority of the members, with every w=majority write that was acknowledged before the read began; scans are rejected",
 		APPartition: "the side with a majority serves; the others return Unavailable at the deadline",
 		Cost:        "the same as strong on cp; on ap a round trip to the nearest members that form a majority",
 		Show:        "kvctl get orders/k --level quorum --explain",
@@ -81,7 +81,7 @@ var levelTexts = map[store.Level]levelText{
 		CP:          "a replica that has applied a read index that it requested at most d ago, by its own clock",
 		CPPartition: "the majority serves; other replicas serve until their last read index is older than d, and then return TooStale",
 		AP:          "a replica that has asked every member within the last d, by its own clock, and has everything that they had then",
-		APPartition: "served until d after the last answer of a member that is down or cut off; then every replica returns TooStale and names that member",
+		APPartition: "served until d after the last response from a member that is down or partitioned; then every replica returns TooStale and names that member",
 		Cost:        "nothing while the last check is recent enough; otherwise a round trip (on cp as for strong, on ap to all members), which is rarer with a longer d",
 		Show:        "kvctl get orders/k --level bounded:2s --explain, and kvctl bench orders --mix r100 --level strong,bounded:2s",
 	},
@@ -90,7 +90,7 @@ var levelTexts = map[store.Level]levelText{
 		Allows:  "all anomalies of the other levels, for any length of time",
 		CP:      "any caught-up replica, at once", CPPartition: "wherever a caught-up replica can be reached; writes need the majority, so the keyspace as a system is PC/EL",
 		AP: "any caught-up replica, at once", APPartition: "wherever a caught-up replica can be reached",
-		Cost: "nothing: no message is sent; the value may have any age, and the answer has an upper limit of it if one is known",
+		Cost: "nothing: no message is sent; the value may have any age, and the result has an upper bound on the age if one is known",
 		Show: "kvctl get orders/k --level eventual --explain",
 	},
 }

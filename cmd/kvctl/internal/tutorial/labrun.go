@@ -267,7 +267,7 @@ func (r *labRun) writePage() error {
 		return err
 	}
 	if err := atomicfile.WriteFile(r.page, page, 0o644); err != nil {
-		return &store.Error{Code: store.Invalid, Op: "lab", Msg: "the page cannot be written", Cause: err, Try: "another --page"}
+		return &store.Error{Code: store.Invalid, Op: "lab", Msg: "the HTML file cannot be written", Cause: err, Try: "another --page"}
 	}
 	r.ui.Progress("page: %s", r.page)
 	return nil

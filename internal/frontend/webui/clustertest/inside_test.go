@@ -47,7 +47,7 @@ func TestInsideShowsTheLogsOfTheKeysGroup(t *testing.T) {
 
 		first := replicas[0]
 		must(t, p.cluster.Kill(t.Context(), first.Node))
-		if got := p.inside("orders", "k0"); got[0].Problem != "does not answer" || got[1].Role != "leader" && got[2].Role != "leader" {
+		if got := p.inside("orders", "k0"); got[0].Problem != "does not respond" || got[1].Role != "leader" && got[2].Role != "leader" {
 			t.Errorf("without %s: %+v", first.Node, got)
 		}
 		must(t, p.cluster.Restart(t.Context(), first.Node))

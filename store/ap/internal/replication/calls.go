@@ -98,7 +98,7 @@ func (e *Endpoint) Quorum(ctx context.Context, key string, own KeyState) (KeySta
 
 func noMajority(ctx context.Context, silent []string, heard, needed int, last error) error {
 	e := store.Expired(ctx, "a majority of the members")
-	e.Msg = fmt.Sprintf("%d of the %d members that make a majority have answered; not heard: %s", heard, needed, strings.Join(silent, ", "))
+	e.Msg = fmt.Sprintf("%d of the %d members needed for a majority have responded; no response from: %s", heard, needed, strings.Join(silent, ", "))
 	e.Cause, e.Try = last, hint.NoReadQuorum.Try()
 	return e
 }
@@ -154,7 +154,7 @@ func (e *Endpoint) ask(ctx context.Context, peer string, question *logpb.APReque
 	}
 	var pb logpb.APResponse
 	if err := proto.Unmarshal(b, &pb); err != nil {
-		return nil, codec.Garbage("the answer to a question: %w", err)
+		return nil, codec.Garbage("the response to a query: %w", err)
 	}
 	return &pb, nil
 }
@@ -166,7 +166,7 @@ func (e *Endpoint) askGet(ctx context.Context, peer, key string, have *causal.Hi
 		return KeyState{}, err
 	}
 	if pb.GetGet() == nil {
-		return KeyState{}, codec.Garbage("the answer to a quorum read is something else")
+		return KeyState{}, codec.Garbage("the response to a quorum read has an unexpected type")
 	}
 	vector, err := e.recvVector(pb.GetGet().Vector)
 	if err != nil {
@@ -174,18 +174,18 @@ func (e *Endpoint) askGet(ctx context.Context, peer, key string, have *causal.Hi
 	}
 	_, known, _, _ := e.views.Seen() // empty if the replica has stopped
 	if beyond := known.Beyond(vector.Since(known)); len(beyond) > 0 {
-		return KeyState{}, codec.Garbage("the answer to a quorum read includes %s, of an actor that was closed before", beyond[0])
+		return KeyState{}, codec.Garbage("the response to a quorum read includes %s, of an actor that was closed before", beyond[0])
 	}
 	siblings, err := codec.SiblingsOf(pb.GetGet().Siblings)
 	if err != nil {
 		return KeyState{}, codec.GarbageError{Cause: err}
 	}
 	if !fits(e.cfg.Policy, siblings) {
-		return KeyState{}, codec.Garbage("the answer to a quorum read is not of a %v", e.cfg.Policy)
+		return KeyState{}, codec.Garbage("the response to a quorum read does not match the policy %v", e.cfg.Policy)
 	}
 	for _, s := range siblings {
 		if !vector.Has(s.Dot) {
-			return KeyState{}, codec.Garbage("the answer to a quorum read shows %s, which its vector has not", s.Dot)
+			return KeyState{}, codec.Garbage("the response to a quorum read shows %s, which is not in its version vector", s.Dot)
 		}
 	}
 	deps, err := token.DecodeDeps(pb.GetGet().Deps)
@@ -216,7 +216,7 @@ func (e *Endpoint) askReport(ctx context.Context, node string) (causal.Report, e
 	}
 	said := pb.GetReport()
 	if said == nil || len(said.Peers) != len(said.Lives) {
-		return causal.Report{}, codec.Garbage("the answer of %s is no report", node)
+		return causal.Report{}, codec.Garbage("the response of %s is not a report", node)
 	}
 	holds, err := e.recvVector(said.Holds)
 	if err != nil {

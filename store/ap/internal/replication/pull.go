@@ -204,7 +204,7 @@ func (p *puller) decode(f *logpb.Frame) ([]codec.Entry, error) {
 			return nil, codec.GarbageError{Cause: err}
 		}
 		if (e.Count != nil) != (p.e.cfg.Policy == store.Counter) {
-			return nil, codec.Garbage("the write %s is not of a %v", e.Dot, p.e.cfg.Policy)
+			return nil, codec.Garbage("the write %s does not match the policy %v", e.Dot, p.e.cfg.Policy)
 		}
 		entries = append(entries, e)
 	}
@@ -230,7 +230,7 @@ func (p *puller) answered(frame *logpb.Entries, came time.Time) error {
 	p.e.known.Store(p.peer, frame.Closed)
 	asked, ok := p.probes.take(frame.Probe)
 	if !ok {
-		return codec.Garbage("an answer names the probe %d, which was not sent or is answered", frame.Probe)
+		return codec.Garbage("a response names the probe %d, which is not pending", frame.Probe)
 	}
 	p.e.tracker.Clocks.NoteReading(p.peer, frame.ClockMs, asked, came)
 	have, _, err := p.e.views.Peek()

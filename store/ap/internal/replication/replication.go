@@ -94,7 +94,7 @@ const (
 var (
 	// ErrSilent ends a stream on which nothing arrives.
 	ErrSilent  = fmt.Errorf("nothing was heard for %s", silence)
-	errAnother = errors.New("this replica goes on as another actor")
+	errAnother = errors.New("this replica continues as another actor")
 	// ErrSuperseded ends a stream that the peer has given up.
 	ErrSuperseded = errors.New("the peer has opened a newer stream")
 )
@@ -185,7 +185,7 @@ func (e *Endpoint) recvHello(s Stream, peer string) (*logpb.Hello, *causal.Histo
 	}
 	hello := f.GetHello()
 	if hello == nil {
-		return nil, nil, codec.Garbage("the first frame is no hello")
+		return nil, nil, codec.Garbage("the first frame is not a hello")
 	}
 	if hello.Version != wireVersion {
 		return nil, nil, codec.Garbage("the hello has version %d, this program knows %d", hello.Version, wireVersion)

@@ -254,7 +254,7 @@ func (in *incoming) siblings(row *logpb.SnapshotRow) ([]causal.Sibling, error) {
 		siblings = append(siblings, causal.Sibling{Dot: dot})
 	}
 	if !fits(in.policy, siblings) {
-		return nil, codec.Garbage("a row of a snapshot is not of a %v", in.policy)
+		return nil, codec.Garbage("a row of a snapshot does not match the policy %v", in.policy)
 	}
 	for i, sibling := range siblings {
 		if !in.theirs.Has(sibling.Dot) || i > 0 && siblings[i-1].Dot.Compare(sibling.Dot) >= 0 {

@@ -175,7 +175,7 @@ func (s *state) checkClosed() error {
 	}
 	return &store.Error{
 		Code: store.Corrupt,
-		Msg:  fmt.Sprintf("this disk holds %s, which was given up for lost when all members were heard: it is of another time", dots[0]),
+		Msg:  fmt.Sprintf("this disk holds %s, which was declared lost after all members had reported: the disk is outdated", dots[0]),
 		Try:  "keep this directory; kvctl doctor, with the other nodes as seeds, says whether they have the data and how to replace this node",
 	}
 }

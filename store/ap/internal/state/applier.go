@@ -408,7 +408,7 @@ func (a *Applier) applyRemote(g *group, b *remoteBatch) error {
 			return nil
 		}
 		if end, closed := a.state.closures.End(e.Dot.Actor); closed && e.Dot.N > end {
-			b.err = codec.Garbage("the write %s is of an actor that was closed at %d", e.Dot, end)
+			b.err = codec.Garbage("the write %s belongs to an actor that was closed at %d", e.Dot, end)
 			return nil
 		}
 		if err := a.applyEntry(g, e); err != nil {

@@ -164,7 +164,7 @@ func (a *Applier) BeginLeave() (p *tracker.Placed, last *causal.History, err err
 	err = a.run(func() error {
 		p = a.Tracker.Current()
 		if !slices.Contains(p.Leaving, a.cfg.Node) || len(p.Heirs) == 0 {
-			return &store.Error{Code: store.Invalid, Msg: "this replica is not to leave, or nobody stays"}
+			return &store.Error{Code: store.Invalid, Msg: "this replica is not being removed, or no other replica would remain"}
 		}
 		a.state.closed, last = true, a.state.vector.Clone()
 		return nil

@@ -80,7 +80,7 @@ func (w *Write) withdraw(ctx context.Context, why error) (Result, error) {
 	case <-w.done: // a replica that stops still answers the writes that it has taken
 		return w.result, w.err
 	default:
-		return Result{}, &store.Error{Code: store.Unknown, Msg: "the deadline came while the write was on its way to the disk", Cause: context.Cause(ctx)}
+		return Result{}, &store.Error{Code: store.Unknown, Msg: "timed out while the write was being saved to disk", Cause: context.Cause(ctx)}
 	}
 }
 

@@ -42,7 +42,7 @@ func (c *caller) call(ctx context.Context, to string, req *logpb.CPRequest) (*lo
 	}
 	resp := new(logpb.CPResponse)
 	if err := proto.Unmarshal(payload, resp); err != nil {
-		return nil, fmt.Errorf("cp: answer of %s: %w", to, err)
+		return nil, fmt.Errorf("cp: response of %s: %w", to, err)
 	}
 	return resp, nil
 }
@@ -56,7 +56,7 @@ func (c *caller) askTerm(ctx context.Context, voter string, question *logpb.Term
 	}
 	answer := resp.GetTerm()
 	if answer == nil || answer.Term == 0 || answer.Round != question.Round {
-		return 0, fmt.Errorf("cp: %s answered a question for its term with something else", voter)
+		return 0, fmt.Errorf("cp: %s sent an unexpected response to a term query", voter)
 	}
 	return answer.Term, nil
 }
@@ -69,7 +69,7 @@ func (c *caller) askApplied(ctx context.Context, node string, index uint64) (uin
 		return 0, err
 	}
 	if resp.GetApplied() == nil {
-		return 0, fmt.Errorf("cp: %s answered a question for its state with something else", node)
+		return 0, fmt.Errorf("cp: %s sent an unexpected response to a state query", node)
 	}
 	return resp.GetApplied().Index, nil
 }
@@ -82,7 +82,7 @@ func (c *caller) hasSynced(ctx context.Context, node string, index, term uint64)
 	case err != nil:
 		return err
 	case a == nil || a.Index < index || a.Term == 0:
-		return fmt.Errorf("cp: %s answered a question for what it has on disk with something else", node)
+		return fmt.Errorf("cp: %s sent an unexpected response to a query about its disk", node)
 	case a.Term > term:
 		return &store.Error{Code: store.NotLeader, Msg: fmt.Sprintf("%s is at term %d, this leader at %d", node, a.Term, term)}
 	}
@@ -161,7 +161,7 @@ func (g *Group) ServeCall(ctx context.Context, from string, payload []byte) ([]b
 		return nil, g.service.Superseded(req.Superseded)
 	}
 	if !g.cfg.Lineage.Admits(req.Lineage) {
-		return nil, &store.Error{Code: store.Denied, Msg: fmt.Sprintf("%s is of lineage %d of the group, this node of %d", from, req.Lineage, g.cfg.Lineage.Own())}
+		return nil, &store.Error{Code: store.Denied, Msg: fmt.Sprintf("%s belongs to lineage %d of the group, but this node to %d", from, req.Lineage, g.cfg.Lineage.Own())}
 	}
 	resp, err := g.serve(ctx, ra, req)
 	if err != nil {

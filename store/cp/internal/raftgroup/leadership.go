@@ -232,7 +232,7 @@ func (g *Group) successor(ctx context.Context, to string) (string, error) {
 	others := g.otherVoters()
 	switch {
 	case to != "" && !slices.Contains(others, to):
-		return "", &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%q is no voter of the group", to), Try: "one of its other voters"}
+		return "", &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%q is not a voter of the group", to), Try: "one of its other voters"}
 	case to != "":
 		others = []string{to}
 	case len(others) == 0:
@@ -256,7 +256,7 @@ func (g *Group) successor(ctx context.Context, to string) (string, error) {
 	}
 	best, ok := shard.Successor(voters)
 	if !ok {
-		return "", &store.Error{Code: store.Unavailable, Cause: errs[0], Msg: "no voter that could take over answers"}
+		return "", &store.Error{Code: store.Unavailable, Cause: errs[0], Msg: "no voter that could take over is reachable"}
 	}
 	return best.Name, nil
 }

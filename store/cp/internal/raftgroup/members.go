@@ -143,7 +143,7 @@ func (g *Group) checkQuorumWithout(ctx context.Context, conf configuration, node
 	if healthy := len(stay) - len(silent); healthy <= len(stay)/2 {
 		return advice.Format("%v, or remove %s first", advice.BringBack(silent...), strings.Join(silent, ", ")).On(&store.Error{
 			Code: store.Invalid,
-			Msg:  fmt.Sprintf("without %s, %d of %d voters would answer, which is no majority", node, healthy, len(stay)),
+			Msg:  fmt.Sprintf("without %s, %d of %d voters would be reachable, which is not a majority", node, healthy, len(stay)),
 		})
 	}
 	return nil
@@ -177,7 +177,7 @@ func (g *Group) change(ctx context.Context, ra *raft.Raft, f raft.IndexFuture) e
 		}
 		return raftError(ra, err)
 	case <-ctx.Done():
-		return &store.Error{Code: store.Unknown, Msg: "the deadline came before the change of members was known to be committed", Cause: context.Cause(ctx)}
+		return &store.Error{Code: store.Unknown, Msg: "timed out before the membership change was known to be committed", Cause: context.Cause(ctx)}
 	}
 }
 

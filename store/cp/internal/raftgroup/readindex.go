@@ -242,7 +242,7 @@ func (r *rounds) askLeader(ctx context.Context, ra *raft.Raft) (uint64, error) {
 		return 0, err
 	}
 	if resp.GetReadIndex() == nil {
-		return 0, fmt.Errorf("cp: %s answered a read-index question with something else", leader)
+		return 0, fmt.Errorf("cp: %s sent an unexpected response to a read-index request", leader)
 	}
 	return resp.GetReadIndex().Index, nil
 }

@@ -390,7 +390,7 @@ func readHead(file vfs.File) (snapshotHead, error) {
 		return none, fmt.Errorf("%w: %w", engine.ErrCorrupt, err)
 	}
 	if h.meta.Size = info.Size() - 4 - h.begin; h.meta.Size < 0 {
-		return none, fmt.Errorf("%w: the file is cut short", engine.ErrCorrupt)
+		return none, fmt.Errorf("%w: the file is truncated", engine.ErrCorrupt)
 	}
 	return h, nil
 }
@@ -416,7 +416,7 @@ func readAt(file vfs.File, b []byte, at int64) error {
 	case n == len(b):
 		return nil
 	case err == nil, errors.Is(err, io.EOF):
-		return fmt.Errorf("%w: the file is cut short", engine.ErrCorrupt)
+		return fmt.Errorf("%w: the file is truncated", engine.ErrCorrupt)
 	}
 	return err
 }

@@ -46,7 +46,7 @@ const (
 var (
 	// errNotShared means that an append must be sent over its group's own connection.
 	errNotShared = errors.New("cp: the append is not shared")
-	errNoAnswer  = errors.New("cp: an append was not answered")
+	errNoAnswer  = errors.New("cp: an append got no response")
 	errUnused    = errors.New("cp: the connection is not used")
 )
 
@@ -181,7 +181,7 @@ func (c *sharedConn) receive(conn net.Conn) error {
 		c.bytes -= sent.size
 		c.mu.Unlock()
 		if !ok {
-			return errors.New("cp: an answer to an append that was not sent")
+			return errors.New("cp: a response to an append that was not sent")
 		}
 		sent.answered <- answer
 	}

@@ -179,7 +179,7 @@ func (s *beatSender) note(b sentBeat) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.sent) > 0 && b.at.Sub(s.sent[0].at) > beatSilence+4*s.trip.typical {
-		return false, fmt.Errorf("cp: %s has not answered heartbeats for %v", s.to, b.at.Sub(s.sent[0].at))
+		return false, fmt.Errorf("cp: %s has not responded to heartbeats for %v", s.to, b.at.Sub(s.sent[0].at))
 	}
 	if len(s.sent) >= maxUnheard {
 		return false, nil

@@ -149,7 +149,7 @@ func (s *termSender) watch(ctx context.Context) error {
 		s.mu.Unlock()
 		switch {
 		case waiting && quiet >= RequestTimeout:
-			return errors.New("cp: a question for a term was not answered")
+			return errors.New("cp: a term query got no response")
 		case quiet >= keepConnections:
 			return errUnused
 		}
@@ -222,7 +222,7 @@ func (s *termSender) receive(conn io.Reader) error {
 			return err
 		}
 		if !s.reply(binary.BigEndian.Uint64(term[:])) {
-			return errors.New("cp: an answer to a question that was not asked")
+			return errors.New("cp: a response to a query that was not sent")
 		}
 	}
 }

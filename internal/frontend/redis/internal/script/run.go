@@ -68,7 +68,7 @@ func (r *Runner) Run(ctx context.Context, c Call) ([]byte, error) {
 	case r.running <- struct{}{}:
 		defer func() { <-r.running }()
 	case <-ctx.Done():
-		return nil, store.Expired(ctx, "other scripts to end")
+		return nil, store.Expired(ctx, "other scripts to finish")
 	}
 	return (&run{Call: c, ctx: ctx, limits: r.limits, countAt: memoryStep}).execute()
 }

@@ -59,7 +59,7 @@ func (a backupServer) origin() string { return a.cfg.Topology.Get().Incarnation(
 // RecordBackup records the time of a backup in the catalog, from which every node reports its age.
 func (a backupServer) RecordBackup(ctx context.Context, r *kvpb.RecordBackupRequest) (*kvpb.RecordBackupResponse, error) {
 	if r.GetCluster() != a.cfg.Cluster {
-		return nil, &store.Error{Code: store.Invalid, Msg: "the backup is of another cluster"}
+		return nil, &store.Error{Code: store.Invalid, Msg: "the backup comes from another cluster"}
 	}
 	if !a.cfg.Catalog.Sync(ctx) {
 		return nil, a.noCatalog()
@@ -147,7 +147,7 @@ func (a backupServer) accessRestore(ctx context.Context, id string, saved *logpb
 func (a backupServer) prepareAccess(ctx context.Context, r catalog.AccessRestore) error {
 	if !a.cfg.Encrypted {
 		return &store.Error{
-			Code: store.Unsupported, Node: a.cfg.Node, Msg: "the backup has users, and without certificates nothing identifies them",
+			Code: store.Unsupported, Node: a.cfg.Node, Msg: "the backup has users, and they cannot authenticate without certificates",
 			Try: "nodes with --certs, or the restore without users (--users=false), after which every client may read and write the data",
 		}
 	}

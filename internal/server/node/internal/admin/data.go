@@ -108,7 +108,7 @@ func (a *Server) ofCP(id store.GroupID) (*cp.Replica, error) {
 	}
 	c, ok := held.(replicas.CP)
 	if !ok {
-		return nil, &store.Error{Code: store.Unsupported, Op: "snapshot", Node: a.cfg.Node, Group: id, Msg: "snapshots are only of cp keyspaces"}
+		return nil, &store.Error{Code: store.Unsupported, Op: "snapshot", Node: a.cfg.Node, Group: id, Msg: "only cp keyspaces have snapshots"}
 	}
 	return c.Replica, nil
 }
@@ -158,12 +158,12 @@ func (a *Server) fits(h *logpb.SnapshotHeader, id store.GroupID, anywhere bool) 
 		return err
 	case h.Cluster != a.cfg.Cluster:
 		return &store.Error{
-			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot is of cluster %.8s, this is %.8s", h.Cluster, a.cfg.Cluster),
+			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot was saved from cluster %.8s, this is %.8s", h.Cluster, a.cfg.Cluster),
 			Try: hint.ForeignSnapshot.Try(),
 		}
 	case h.Name != k.Name:
 		return &store.Error{
-			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot is of keyspace %s, not %s", h.Name, k.Name),
+			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot was saved from keyspace %s, not %s", h.Name, k.Name),
 			Try: hint.ForeignSnapshot.Try(),
 		}
 	}
@@ -175,7 +175,7 @@ func checkShard(h *logpb.SnapshotHeader, shard uint32) error {
 	if h.Shard == shard {
 		return nil
 	}
-	return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the snapshot is of group %d, not %d", h.Shard, shard)}
+	return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the snapshot was saved from group %d, not %d", h.Shard, shard)}
 }
 
 // dataOf returns a reader of the data in the messages of a stream.

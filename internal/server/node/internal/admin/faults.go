@@ -97,7 +97,7 @@ func (a *Server) Skew(_ context.Context, r *kvpb.SkewRequest) (*kvpb.SkewRespons
 // another node, it first checks that that node answers.
 func (a *Server) Faults(ctx context.Context, r *kvpb.FaultsRequest) (*kvpb.FaultsResponse, error) {
 	if to := r.GetReach(); to != "" && to != a.cfg.Node && !(slices.Contains(catalog.NodeNames(a.cfg.Catalog.Topology()), to) && a.cfg.Peers.Answers(ctx, to)) {
-		return nil, &store.Error{Code: store.Unavailable, Op: "faults", Node: a.cfg.Node, Msg: fmt.Sprintf("%q does not answer this node", to)}
+		return nil, &store.Error{Code: store.Unavailable, Op: "faults", Node: a.cfg.Node, Msg: fmt.Sprintf("%q does not respond to this node", to)}
 	}
 	resp := new(kvpb.FaultsResponse)
 	resp.Held, resp.Delayed = a.cfg.Endpoint.Rules().Counts()

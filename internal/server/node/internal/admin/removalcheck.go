@@ -16,7 +16,7 @@ import (
 )
 
 // tryMajority is the advice for a cp group without a majority.
-var tryMajority = advice.Format("%v; if they are gone for good, keep their directories, and %v", advice.BringBack(), advice.RecoverCluster().IfGone())
+var tryMajority = advice.Format("%v; if they are permanently lost, keep their directories, and %v", advice.BringBack(), advice.RecoverCluster().IfGone())
 
 // tryAdding is the advice if no node can take a replica.
 var tryAdding = advice.Format("%v first", advice.AddNode())
@@ -36,9 +36,9 @@ var errNoLeader = errors.New("it has no leader")
 func (v removal) check() error {
 	switch answers := v.statuses[v.node] != nil; {
 	case answers && v.dead:
-		return v.refuse(store.Invalid, v.node+" answers, so it is not dead", advice.Remove(v.node).Advice())
+		return v.refuse(store.Invalid, v.node+" responds, so it is not dead", advice.Remove(v.node).Advice())
 	case !answers && !v.dead:
-		return v.refuse(store.Unavailable, v.node+" does not answer, so it cannot give its replicas away",
+		return v.refuse(store.Unavailable, v.node+" does not respond, so it cannot hand over its replicas",
 			advice.Format("%v; %v", advice.Restart(v.node), protocol.RedundancyOf(v.node, v.topology, v.statuses).AdviceIfGone(v.node)))
 	}
 	for _, k := range v.topology.Keyspaces {
@@ -72,8 +72,8 @@ func (v removal) checkGroup(k shard.Keyspace, s uint32) error {
 	case lost && mutant.HideLostGroups:
 		return v.refuse(store.Invalid, v.node+" has the only replica of "+name, tryAdding)
 	case lost:
-		return v.refuse(store.Invalid, "no node that answers has the data of "+name,
-			advice.Format("%v; if they are gone for good, keep their directories, and %v",
+		return v.refuse(store.Invalid, "no reachable node has the data of "+name,
+			advice.Format("%v; if they are permanently lost, keep their directories, and %v",
 				advice.BringBack(v.silent(k.Members(s))...).As("bring back one of its members"), advice.RecoverGroups(k.Name)))
 	case k.Mode == store.CP && !v.led(id):
 		e := v.refuse(store.Unavailable, name+" cannot change its members now", tryMajority)
@@ -95,7 +95,7 @@ func (v removal) checkGroup(k shard.Keyspace, s uint32) error {
 	lacking := v.unhealthy(id, stay, k.Move(s).Joining)
 	if members := len(stay) + newcomers; members-len(lacking) <= members/2 {
 		return v.refuse(store.Unavailable,
-			fmt.Sprintf("without %s, %d of %d members of %s would be healthy, which is no majority", v.node, members-len(lacking), members, name),
+			fmt.Sprintf("without %s, %d of %d members of %s would be healthy, which is not a majority", v.node, members-len(lacking), members, name),
 			advice.BringBack(lacking...).Advice())
 	}
 	return nil

@@ -49,7 +49,7 @@ func (a backupServer) ResetGroups(ctx context.Context, r *kvpb.ResetGroupsReques
 	if err != nil || statuses[placement[0][0]] == nil {
 		return nil, tryAdding.On(&store.Error{
 			Code: store.Invalid, Keyspace: k.Name,
-			Msg: "all nodes that answer are being removed, so none can take the groups; nothing was changed",
+			Msg: "all reachable nodes are being removed, so none can take the groups; nothing was changed",
 		})
 	}
 	generation, err := a.cfg.Catalog.Reset(ctx, t.Revision, k, founders)

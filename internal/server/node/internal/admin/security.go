@@ -95,7 +95,7 @@ func (a *Server) enableRights(ctx context.Context, caller string) error {
 		why := ""
 		switch s := answers[name]; {
 		case s == nil:
-			why = "does not answer"
+			why = "does not respond"
 		case !s.GetRights():
 			why = "runs an earlier release"
 		case !s.GetEncrypted() || s.GetAcceptsPlain():
@@ -103,7 +103,7 @@ func (a *Server) enableRights(ctx context.Context, caller string) error {
 		default:
 			continue
 		}
-		return &store.Error{Code: store.Unavailable, Node: name, Msg: fmt.Sprintf("a cluster can have users only if all nodes check their rights, and %s %s", name, why), Try: "kvctl cluster status"}
+		return &store.Error{Code: store.Unavailable, Node: name, Msg: fmt.Sprintf("a cluster can have users only if all nodes enforce permissions, and %s %s", name, why), Try: "kvctl cluster status"}
 	}
 	if err := a.cfg.Catalog.Grant(ctx, caller, auth.Everything, "", auth.All); err != nil {
 		return err
@@ -219,7 +219,7 @@ func (a *Server) withoutGossipKeys(ctx context.Context, number uint64) map[strin
 	for _, name := range names {
 		switch s := answers[name]; {
 		case s == nil:
-			without[name] = "does not answer"
+			without[name] = "does not respond"
 		case !s.GetRights():
 			without[name] = "runs an earlier release"
 		case !s.GetEncrypted():

@@ -145,7 +145,7 @@ func (c *Catalog) Spill(ctx context.Context, d token.Deps) (mark token.Deps, err
 		!f.Deps.LongerThan(maxFloorComponents).Empty() {
 		return mark, &store.Error{
 			Code: store.Overloaded,
-			Msg:  fmt.Sprintf("the catalog holds %d bytes of dependencies in %d records, and has no room for more", f.bytes, len(f.records)),
+			Msg:  fmt.Sprintf("the catalog holds %d bytes of dependencies in %d records, and is full", f.bytes, len(f.records)),
 		}
 	}
 	result, err := c.remote.Write(ctx, store.Command{Op: store.Put, Key: floorPrefix + rand.Text(), Value: value})

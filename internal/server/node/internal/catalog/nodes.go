@@ -54,7 +54,7 @@ func (c *Catalog) AddNode(ctx context.Context, n shard.Node) error {
 func removed(name string) error {
 	return &store.Error{
 		Code: store.Denied, Node: name,
-		Msg: "the node " + name + " was removed from the cluster, which went on without it",
+		Msg: "the node " + name + " was removed from the cluster, which has continued without it",
 		Try: "join with an empty --data directory and a --id that was never used",
 	}
 }

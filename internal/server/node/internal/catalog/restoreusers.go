@@ -148,7 +148,7 @@ func checkNames(now, saved *auth.Table, caller string) error {
 			if names[name] = true; name == caller && saved.Missing(u.Name, auth.Admin, auth.Target{}) != 0 {
 				return &store.Error{
 					Code: store.Denied, Try: "the restore as a user of another name: kvctl cert client NAME",
-					Msg: fmt.Sprintf("the saved user %.64q is no administrator, and would get the rights of %s, who restores the backup", u.Name, caller),
+					Msg: fmt.Sprintf("the saved user %.64q is not an administrator, and would get the permissions of %s, who restores the backup", u.Name, caller),
 				}
 			}
 		}

@@ -78,7 +78,7 @@ func (c *Catalog) checkUserChange(changed auth.User) error {
 func checkAdministratorRemains(before, after *auth.Table) error {
 	if before.Administrators() > 0 && after.Enabled() && after.Administrators() == 0 {
 		return &store.Error{
-			Code: store.Denied, Msg: "nobody could administer the cluster any more",
+			Code: store.Denied, Msg: "the cluster would be left without an administrator",
 			Try: "kvctl role grant NAME '*' admin for another user first",
 		}
 	}

@@ -143,7 +143,7 @@ func decode(path string, b []byte) (Identity, error) {
 	var id Identity
 	var fields map[string]json.RawMessage
 	if err := errors.Join(json.Unmarshal(b, &id), json.Unmarshal(b, &fields)); err != nil || id.Version < clusterversion.First {
-		return Identity{}, engine.Damaged(path, "does not say whose directory this is")
+		return Identity{}, engine.Damaged(path, "is not a valid identity file")
 	}
 	sum, hasSum := fields[checksumField]
 	if hasSum && string(sum) != checksum(fields) {
@@ -151,7 +151,7 @@ func decode(path string, b []byte) (Identity, error) {
 	}
 	if id.Version > clusterversion.Newest {
 		return Identity{}, &store.Error{
-			Code: store.Corrupt, Msg: fmt.Sprintf("%s does not say whose directory this is (version %d)", path, id.Version),
+			Code: store.Corrupt, Msg: fmt.Sprintf("%s was written by a later release (cluster version %d); this directory cannot be downgraded", path, id.Version),
 			Try: "start the release that ran here last; the data is intact",
 		}
 	}

@@ -30,7 +30,7 @@ func Open(cfg engine.Config, node string) (*engine.Engine, Identity, error) {
 	case id.Node != "" && id.Node != node:
 		err = &store.Error{
 			Code: store.Invalid,
-			Msg:  fmt.Sprintf("the data directory is of node %s, not %s", id.Node, node),
+			Msg:  fmt.Sprintf("the data directory belongs to node %s, not %s", id.Node, node),
 			Try:  "--id " + id.Node + ", or another --data directory",
 		}
 	default:
@@ -82,7 +82,7 @@ func load(e *engine.Engine) (Identity, error) {
 		row.Restored = true
 		return row.Identity, nil
 	case stored && row.Disk != file.Disk:
-		return Identity{}, engine.Damaged(e.DatabasePath(), "is of node %s, and %s of another directory", row.Node, path)
+		return Identity{}, engine.Damaged(e.DatabasePath(), "belongs to node %s, but %s belongs to another data directory", row.Node, path)
 	case file.hasRow && row.Start < file.Start:
 		if mutant.IgnoreLostLog || mutant.IgnoreLostDatabase {
 			return file, nil

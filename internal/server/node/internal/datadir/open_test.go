@@ -125,7 +125,7 @@ func TestIdentityOfAnotherDirectoryIsRefused(t *testing.T) {
 	mustStart(t, disk)
 	_, other := mustStart(t, vfs.NewMem())
 	writeIdentity(t, disk, other)
-	expectCorrupt(t, disk, "of another directory")
+	expectCorrupt(t, disk, "another data directory")
 }
 
 func TestOldDatabaseWithItsSumsIsRefused(t *testing.T) {

@@ -27,7 +27,7 @@ func (s *Servers) ServePage(ctx context.Context) error {
 	p := webui.New(webui.Config{Cluster: view{s}, From: s.cfg.Node, Judge: s.cfg.PageJudge, Cannot: s.missingFeatures(), Logins: s.logins, Hosts: s.hosts()})
 	running := stage.Start(ctx, nil, p.Run)
 	defer running.Stop()
-	return s.serveHTTP(ctx, s.web, p.Handler(), "the page")
+	return s.serveHTTP(ctx, s.web, p.Handler(), "the web UI")
 }
 
 // WebAddr returns the address of the page, or "".
@@ -114,7 +114,7 @@ func (v view) SetFaults(ctx context.Context, rules []link.Rule) error {
 		if r.From != self && r.To != self && !slices.Contains(now, r) {
 			return &store.Error{
 				Code: store.Unsupported, Op: "faults", Node: self,
-				Msg: "the page of " + self + " cuts the links of " + self + ", and not " + r.From + "->" + r.To, Try: "kvctl net, which tells every node",
+				Msg: "the web UI of " + self + " can only change the links of " + self + ", and not " + r.From + "->" + r.To, Try: "kvctl net, which tells every node",
 			}
 		}
 	}
@@ -130,7 +130,7 @@ func (v view) SetFaults(ctx context.Context, rules []link.Rule) error {
 // Without certificates the page is open to everybody who reaches it.
 func (s *Servers) OpenPage(ctx context.Context, _ *kvpb.OpenPageRequest) (*kvpb.OpenPageResponse, error) {
 	if s.web == nil {
-		return nil, &store.Error{Code: store.Unsupported, Node: s.cfg.Node, Msg: "this node serves no page", Try: "a node that was started with --web HOST:PORT"}
+		return nil, &store.Error{Code: store.Unsupported, Node: s.cfg.Node, Msg: "this node does not serve the web UI", Try: "a node that was started with --web HOST:PORT"}
 	}
 	url, err := s.pageURL(ctx)
 	if err != nil || s.logins == nil {
@@ -138,7 +138,7 @@ func (s *Servers) OpenPage(ctx context.Context, _ *kvpb.OpenPageRequest) (*kvpb.
 	}
 	user := rpc.CallerOf(ctx)
 	if user == "" { // the page would act for the node, which may do everything
-		return nil, &store.Error{Code: store.Unauthenticated, Node: s.cfg.Node, Msg: "a page opens for a user, and nothing names one", Try: "--certs with a directory of kvctl cert client"}
+		return nil, &store.Error{Code: store.Unauthenticated, Node: s.cfg.Node, Msg: "a login to the web UI needs a user, but the caller is not authenticated as one", Try: "--certs with a directory of kvctl cert client"}
 	}
 	rights := s.pageRights(user, s.cfg.RPC.Recheck(ctx, kvpb.Admin_OpenPage_FullMethodName))
 	if _, err := rights(ctx); err != nil {
@@ -179,7 +179,7 @@ func (s *Servers) pageURL(ctx context.Context) (string, error) {
 		}
 	}
 	if err != nil {
-		return "", &store.Error{Code: store.Unavailable, Node: s.cfg.Node, Msg: "the address of the page is not known", Cause: err, Try: "--web with an IP address of the node"}
+		return "", &store.Error{Code: store.Unavailable, Node: s.cfg.Node, Msg: "the address of the web UI is not known", Cause: err, Try: "--web with an IP address of the node"}
 	}
 	return scheme(s.web) + net.JoinHostPort(host, port), nil
 }

@@ -209,7 +209,7 @@ func (s *Servers) AnswerFull(dir string) (stop func()) {
 	}
 	h := gateway.Health{
 		Node: s.cfg.Node, Groups: []gateway.GroupHealth{},
-		Reasons: []string{"the disk is full: free space at " + dir + ", and the start goes on"},
+		Reasons: []string{"the disk is full: free space at " + dir + ", and startup will continue"},
 	}
 	return s.admin.Answer(gateway.Watched{Health: func() gateway.Health { return h }}.Handler())
 }

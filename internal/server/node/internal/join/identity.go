@@ -112,7 +112,7 @@ func (m *Member) stepFor(ctx context.Context, c *catalog.Catalog, r *kvpb.JoinRe
 	if protocol.NewestOfJoiner(r) < step.Required() {
 		return 0, &store.Error{
 			Code: store.Denied, Op: "join", Node: m.cfg.Node,
-			Msg: fmt.Sprintf("the joining node is of an earlier release, which does not know cluster version %d", step.Required()),
+			Msg: fmt.Sprintf("the joining node runs an earlier release, which does not know cluster version %d", step.Required()),
 			Try: "kvnode of the release that the other nodes run",
 		}
 	}

@@ -255,7 +255,7 @@ func (m *Member) Admit(ctx context.Context, c *catalog.Catalog, r *kvpb.JoinRequ
 	if r.Cluster != "" && r.Cluster != m.id.Cluster {
 		return nil, &store.Error{
 			Code: store.TokenMismatch, Op: "join", Node: m.cfg.Node,
-			Msg: "the joining node's data directory is of cluster " + r.Cluster + ", this is " + m.id.Cluster,
+			Msg: "the joining node's data directory belongs to cluster " + r.Cluster + ", this is " + m.id.Cluster,
 			Try: "another --data directory, or --join addresses of its own cluster",
 		}
 	}
@@ -266,7 +266,7 @@ func (m *Member) Admit(ctx context.Context, c *catalog.Catalog, r *kvpb.JoinRequ
 		return nil, m.refuseJoin()
 	}
 	if c.HasUsers() && !r.GetRights() {
-		return nil, &store.Error{Code: store.Denied, Op: "join", Node: m.cfg.Node, Msg: "the cluster has users, and the joining node is of an earlier release, which does not check their rights", Try: "kvnode of a later release"}
+		return nil, &store.Error{Code: store.Denied, Op: "join", Node: m.cfg.Node, Msg: "the cluster has users, and the joining node runs an earlier release, which does not enforce permissions", Try: "kvnode of a later release"}
 	}
 	joiner, err := protocol.FromNode(r.Node)
 	if err != nil {

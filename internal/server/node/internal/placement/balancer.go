@@ -139,7 +139,7 @@ func (b *balancerTerm) obstacle(t shard.Topology, statuses map[string]*kvpb.Stat
 		case n.State != shard.Member:
 			return n.Name + " is being removed"
 		case s == nil:
-			return n.Name + " does not answer"
+			return n.Name + " does not respond"
 		case s.GetDraining():
 			return n.Name + " is drained"
 		case !s.GetReady():
@@ -150,7 +150,7 @@ func (b *balancerTerm) obstacle(t shard.Topology, statuses map[string]*kvpb.Stat
 	case !b.cfg.Catalog.Version().Allows(clusterversion.Balancing): // earlier releases cannot call off a move
 		return "the upgrade is not finished"
 	case len(b.cfg.FaultRules()) > 0: // experiments must show only the effect of their faults
-		return "links are cut or slowed on purpose"
+		return "links are blocked or delayed by injected faults"
 	case len(shard.Repair(t, func(string) bool { return true })) > 0:
 		return "groups are being repaired"
 	case slices.ContainsFunc(t.Keyspaces, func(k shard.Keyspace) bool { return k.Migration != nil }):
@@ -204,7 +204,7 @@ func (b *balancerTerm) callOffSilent(ctx context.Context, t shard.Topology, runn
 		since, silent := b.silentSince[r.To]
 		from, known := t.ByName(r.From)
 		if silent && time.Since(since) >= callOffTime && known && from.State == shard.Member {
-			b.record(ctx, "a move is called off because its target does not answer", r, r.CallOff())
+			b.record(ctx, "a move is canceled because its target does not respond", r, r.CallOff())
 		}
 	}
 }

@@ -191,7 +191,7 @@ func awaitHandedOver(ctx context.Context, r *cp.Replica) error {
 		case <-ctx.Done():
 			return &store.Error{
 				Code: store.Unavailable, Op: "drain", Node: s.Node, Group: s.Group, Cause: context.Cause(ctx),
-				Msg: fmt.Sprintf("nobody has taken over group %v; the node goes on trying", s.Group), Try: "kvctl cluster status: another voter must be up, and not drained",
+				Msg: fmt.Sprintf("no other node has taken over group %v; this node keeps trying", s.Group), Try: "kvctl cluster status: another voter must be up, and not drained",
 			}
 		}
 	}

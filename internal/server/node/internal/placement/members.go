@@ -100,7 +100,7 @@ func (c *Controller) changeMembers(ctx context.Context, r *cp.Replica, change me
 			continue
 		}
 		if !slices.Contains(change.newcomers, name) && !c.cfg.Peers.Answers(ctx, name) {
-			absent = errors.Join(absent, fmt.Errorf("node: %s has no vote and does not answer", name))
+			absent = errors.Join(absent, fmt.Errorf("node: %s has no vote and does not respond", name))
 			continue
 		}
 		switch refused := c.addVoter(ctx, r, name, change.patience); {

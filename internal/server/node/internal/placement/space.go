@@ -73,7 +73,7 @@ func (b *balancerTerm) callOffStopped(ctx context.Context, running []shard.Reloc
 	}
 	for _, r := range running {
 		if slices.Contains(statuses[r.To].GetDisk().GetStoppedCopies(), r.Group().String()) {
-			b.record(ctx, "a move is called off because its target has too little disk space", r, r.CallOff())
+			b.record(ctx, "a move is canceled because its target has too little disk space", r, r.CallOff())
 		}
 	}
 }

@@ -300,7 +300,7 @@ func (h *Host) supervise(ctx context.Context, g *group, delay time.Duration) err
 			return err
 		}
 		if err == nil {
-			err = errors.New("it ended by itself")
+			err = errors.New("it stopped unexpectedly")
 		}
 		g.failed.Store(&err)
 		h.cfg.Logger.Error("a replica stopped", "node", h.cfg.Node, "keyspace", g.keyspace.Name, "group", g.id.String(), "error", err)

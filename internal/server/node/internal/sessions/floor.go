@@ -136,7 +136,7 @@ func (s *Service) fitAfterRefusal(ctx context.Context, group store.GroupID, prov
 func noRoom(group store.GroupID, cause error) error {
 	e := &store.Error{
 		Code: store.SessionUnreachable,
-		Msg:  fmt.Sprintf("group %v has no room for the session's dependencies, and they cannot be moved to the catalog", group),
+		Msg:  fmt.Sprintf("group %v has no capacity for the session's dependencies, and they cannot be moved to the catalog", group),
 		Try:  "again when a majority of the nodes is reachable, or a new session",
 	}
 	if cause != nil {
