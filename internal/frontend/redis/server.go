@@ -110,7 +110,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 			}
 			break
 		}
-		conns.Go(func() { s.serveConn(life, raw) })
+		conns.Go(func() { s.ServeConn(life, raw) })
 	}
 	s.end()
 	late := time.AfterFunc(endTime, func() {
@@ -156,7 +156,8 @@ func (s *Server) remove(c *conn) {
 	delete(s.open, c)
 }
 
-func (s *Server) serveConn(ctx context.Context, raw net.Conn) {
+// ServeConn serves one connection until it is closed.
+func (s *Server) ServeConn(ctx context.Context, raw net.Conn) {
 	defer raw.Close()
 	c := newConn(s, raw)
 	if !s.add(c) {

@@ -1,4 +1,4 @@
-package redis_test
+package clustertest
 
 import (
 	"fmt"
@@ -196,7 +196,7 @@ func TestDocsListAllCommands(t *testing.T) {
 			served = append(served, name)
 		}
 	}
-	if listed := redistest.DocumentedCommands(t, "../../../docs/redis.md"); !slices.Equal(listed, served) {
+	if listed := redistest.DocumentedCommands(t, "../../../../docs/redis.md"); !slices.Equal(listed, served) {
 		t.Errorf("the docs list\n%v\nand the node serves\n%v", listed, served)
 	}
 }
