@@ -102,6 +102,7 @@ func TestJSONHasTheDocumentedFields(t *testing.T) {
 	}
 	outputs["`elect --observe`"] = []string{firstLineOfHolder(t, c, "elect --observe one boss --count 1")}
 	outputs["`keyspace recover`"] = []string{recoverLostGroup(t)}
+	outputs["`keyspace alter`"] = []string{run("keyspace alter carts --groups 2 --yes")}
 
 	page, err := os.ReadFile("../../docs/kvctl.md")
 	if err != nil {
