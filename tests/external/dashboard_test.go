@@ -76,8 +76,8 @@ func dashboardTests(t *testing.T) (tests []queryTest) {
 		name, job string
 		want      []sample
 	}{
-		{"Nodes that serve", "dialkv", []sample{{"{}", 3}}},
-		{"Nodes that serve", "dialkv-broken", []sample{{"{}", 0}}},
+		{"Ready nodes", "dialkv", []sample{{"{}", 3}}},
+		{"Ready nodes", "dialkv-broken", []sample{{"{}", 0}}},
 		{"Groups without a leader", "dialkv", []sample{{"{}", 0}}},
 		{"Groups without a leader", "dialkv-broken", []sample{{"{}", 6}}},
 		{"$job", "", ones(`job="dialkv"`, `job="dialkv-broken"`)},
