@@ -56,7 +56,7 @@ lint: ## golangci-lint
 
 generate: ## the code that is generated from proto/, web/dist, and pages of docs
 	$(BUF) generate
-	$(GO) generate ./web ./cmd/kvctl
+	$(GO) generate ./web ./cmd/kvctl ./internal/server/nodeflags
 
 # The generated code may differ from HEAD, when proto/ does; it may not differ from
 # what proto/ says now.

@@ -23,7 +23,7 @@ x-node: &node
     timeout: 6s
     start_period: 30s
   restart: unless-stopped # on-failure would not start the nodes after a reboot
-  stop_grace_period: 60s # a node hands over what it leads before it ends
+  stop_grace_period: 60s # a node transfers its leaderships before it exits
 
 services:
   n1:

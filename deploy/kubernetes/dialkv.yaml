@@ -1,6 +1,6 @@
 # Three nodes. first-start.yaml says how to create the cluster; later changes need only this file.
 #
-# A node that lost its volume is refused under its old name, because it may have forgotten a vote.
+# A node that lost its volume is rejected under its old name, because it may have forgotten a vote.
 # To replace the node of the pod dialkv-1, change its id in the ConfigMap below to a name that was
 # never used, such as dialkv-1b. Then:
 #
@@ -73,7 +73,7 @@ spec:
     metadata:
       labels: {app: dialkv}
     spec:
-      terminationGracePeriodSeconds: 60 # a node hands over what it leads before it ends
+      terminationGracePeriodSeconds: 60 # a node transfers its leaderships before it exits
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -98,8 +98,8 @@ spec:
             - --advertise=$(POD).dialkv.$(NAMESPACE).svc
             - --expect=3
             - --memory=1Gi # as requested below; a limit should be higher, because it includes cached files
-            # Without --certs, whoever reaches a pod can use the cluster. With it, --insecure means
-            # only that the probes and metrics do without TLS.
+            # Without --certs, anyone who can reach a pod can use the cluster. With it, --insecure means
+            # only that the probes and metrics do not use TLS.
             - --insecure
             # - --certs=/etc/dialkv/$(POD)
           env:

@@ -1,5 +1,5 @@
-# Alerts on the metrics of dialkv's nodes and clients. `kvctl doctor` says more of what is wrong.
-# Each cluster needs a job of its own: see prometheus.yml.
+# Alerting rules for dialkv nodes and clients. When one fires, run `kvctl doctor`.
+# Each cluster needs its own job: see prometheus.yml.
 groups:
   - name: dialkv
     rules:
@@ -11,14 +11,14 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is unreachable"
       - alert: NodeNotReady
         expr: kv_node_ready == 0
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} answers, but is not ready"
-          description: "Its /readyz says why."
+          summary: "{{ $labels.instance }} is up, but not ready"
+          description: "Check /readyz for the reasons."
       - alert: ClustersShareJob
         # Prometheus renames the label cluster to exported_cluster if the target has one, too.
         expr: count by (job) (count by (job, cluster, exported_cluster) (kv_node_info)) > 1
@@ -31,16 +31,16 @@ groups:
         expr: kv_node_certificate_remaining_seconds < 14 * 86400
         labels: {severity: ticket}
         annotations:
-          summary: "the certificate of {{ $labels.instance }} ends within two weeks"
-          description: "No client or node can connect then. kvctl cert node writes a new one."
+          summary: "the certificate of {{ $labels.instance }} expires within two weeks"
+          description: "Renew it with kvctl cert node, or clients and peers will fail to connect."
       - alert: BackupOld
         expr: min by (job) (kv_node_backup_age_seconds) > 30 * 3600
         labels: {severity: ticket}
         annotations:
           summary: "the last backup of {{ $labels.job }} is more than 30 hours old"
-          description: "Look at the log of dialkv-backup, or run kvctl backup save. Before the first backup this alert cannot fire."
+          description: "Check the log of dialkv-backup, or run kvctl backup save. Before the first backup this alert cannot fire."
       - alert: GroupLost
-        # A node that is cut off takes the groups of the others for lost. It sees fewer members than they do.
+        # Ignore partitioned nodes, which see fewer members and report the groups of the others as lost.
         expr: |
           max by (job, keyspace, group) (
             kv_node_group_lost
@@ -50,7 +50,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "no replica of group {{ $labels.group }} of {{ $labels.keyspace }} in {{ $labels.job }} is alive"
-          description: "Bring one of its nodes back. If they are gone for good, kvctl keyspace recover."
+          description: "Bring one of its nodes back. If they are permanently lost, run kvctl keyspace recover."
       - alert: NoLeader
         # The leader's own series is absent if its node is not scraped, or has too many groups to list.
         expr: |
@@ -60,7 +60,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "group {{ $labels.group }} of {{ $labels.keyspace }} in {{ $labels.job }} has no leader: no writes, no strong reads"
-          description: "Is a majority of its members up, and can they reach each other? docs/backup.md if it is gone for good."
+          description: "Check that a majority of its members is up and connected. After permanent quorum loss, see docs/disaster-recovery.md."
       - alert: LeaderChanges
         # The limit is for each group, because a single restart changes the leaders of many.
         expr: |
@@ -68,14 +68,14 @@ groups:
             / count by (job, instance) (kv_node_raft_leader) > 5
         labels: {severity: ticket}
         annotations:
-          summary: "leaders change again and again, as {{ $labels.instance }} sees it"
-          description: "A disk or a processor that is too slow for the heartbeats, or a bad link."
+          summary: "{{ $labels.instance }} sees frequent leader changes"
+          description: "Check for a slow disk, CPU starvation or network problems."
       - alert: FollowerBehind
         expr: kv_node_raft_commit_index - kv_node_raft_applied_index > 10000
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} does not keep up in group {{ $labels.group }} of {{ $labels.keyspace }}"
+          summary: "{{ $labels.instance }} is lagging in group {{ $labels.group }} of {{ $labels.keyspace }}"
       - alert: PeerBehind
         expr: kv_node_ap_backlog_writes > 10000
         for: 10m
@@ -95,7 +95,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has not heard from all members of {{ $labels.keyspace }} for {{ $value }} s"
-          description: "Writes go on; quorum reads need a majority, and bounded reads fail."
+          description: "Writes continue; quorum reads need a majority, and bounded reads fail."
       - alert: WritesLost
         # increase would miss the restart of a node that was down for longer than its range.
         expr: |
@@ -105,7 +105,7 @@ groups:
         annotations:
           summary: "{{ $value }} writes of {{ $labels.keyspace }}, which is kept in memory, were lost when {{ $labels.instance }} restarted"
       - alert: Errors
-        # A healthy cluster answers correct programs with these codes, for example when a lock is taken.
+        # These codes occur in normal operation, for example when a lock is taken.
         expr: |
           sum by (job, keyspace) (rate(kv_node_errors_total{code!~"Conflict|NotFound|AlreadyExists|Compacted|NotLeader"}[5m]))
             / sum by (job, keyspace) (rate(kv_node_requests_total[5m])) > 0.05
@@ -119,25 +119,25 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} refuses requests because it has too many"
+          summary: "{{ $labels.instance }} is overloaded and rejects requests"
       - alert: SlowSyncs
         expr: rate(kv_node_fsync_seconds_sum[5m]) / rate(kv_node_fsync_seconds_count[5m]) > 0.05
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "the disk of {{ $labels.instance }} takes more than 50 ms for a sync: every write waits for it"
+          summary: "the disk of {{ $labels.instance }} takes more than 50 ms per fsync, which delays writes"
       - alert: DiskNearlyFull
         expr: kv_node_disk_free_bytes / kv_node_disk_size_bytes < 0.1
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "the disk of {{ $labels.instance }} has less than a tenth left"
+          summary: "the disk of {{ $labels.instance }} has less than 10 % free"
           description: "A node whose disk is full stops."
       - alert: WritesStalled
         expr: increase(kv_node_write_stalls_total[10m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "the storage of {{ $labels.instance }} stopped writes until it had caught up"
+          summary: "the storage of {{ $labels.instance }} stalled writes for a flush or compaction"
       - alert: UnreadableRows
         expr: increase(kv_node_scrub_unreadable_rows_total[1h]) > 0
         labels: {severity: page}
@@ -148,14 +148,14 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "links of {{ $labels.instance }} are cut or slowed on purpose"
+          summary: "{{ $labels.instance }} has injected network faults"
       - alert: Bug
         expr: increase(kv_node_panics_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "a request failed inside {{ $labels.instance }}; its log has the stack"
+          summary: "a request panicked on {{ $labels.instance }}; its log has the stack"
 
-  # What applications see, if their clients tell Prometheus: client/clientprom. An application
+  # These rules need the client metrics of client/clientprom. An application
   # with clients of several clusters tells them apart with the label client.
   - name: dialkv-clients
     rules:
@@ -167,7 +167,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "more than 1 % of the calls of {{ $labels.job }} fail, and it has no retries left"
-          description: "So many attempts fail that more of them would only add to the load. kv_client_failures_total says how, kvctl doctor what is wrong."
+          description: "The retry budget is exhausted. Check kv_client_failures_total, and run kvctl doctor."
       - alert: OutcomesUnknown
         expr: |
           sum by (job, client) (rate(kv_client_call_seconds_count{outcome="unknown"}[5m]))
@@ -176,18 +176,18 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.job }} does not know whether more than 1 % of its calls were applied"
-          description: "Nodes accept writes but do not answer, or cannot forward them: a node hangs, or a link is down."
+          description: "Nodes accept writes but do not respond, or cannot forward them: a node hangs, or a link is down."
       - alert: CircuitOpen
         expr: max by (job, client, node) (kv_client_breaker_state) > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.job }} has not reached {{ $labels.node }} for five minutes"
-          description: "If the node is ready, look at the way between them."
+          description: "If the node is ready, check the network between them."
       - alert: ClientsCrowded
         expr: sum by (job, client, node) (rate(kv_client_bulkhead_rejections_total[5m])) > 1
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.job }} has more calls in progress at {{ $labels.node }} than its bulkhead has places"
-          description: "A slow node, or a busier application: Resilience.Bulkhead.Calls."
+          summary: "{{ $labels.job }} has more calls in progress at {{ $labels.node }} than its bulkhead allows"
+          description: "Check whether the node is slow, or raise Resilience.Bulkhead.Calls."

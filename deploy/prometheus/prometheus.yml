@@ -1,5 +1,5 @@
-# The part of a Prometheus configuration that watches a cluster. The addresses are those
-# that the nodes were given as --admin. Give each further cluster a job of its own, such as dialkv-eu.
+# Scrape configuration for one cluster. The targets are the --admin addresses of its nodes.
+# Give each additional cluster its own job, such as dialkv-eu.
 scrape_configs:
   - job_name: dialkv
     scrape_interval: 15s

@@ -4,7 +4,7 @@
 // that does not know this version can run on one of its data directories, or join it. So a node may use
 // everything that the version allows, however old its knowledge of the version is.
 //
-// To add a version, add a [Feature] with that number to the table below, and to the one in docs/running.md.
+// To add a version, add a [Feature] with that number to the table below, and to the one in docs/compatibility.md.
 package clusterversion
 
 // Version is the version of a cluster. It is 0 if it is not known.

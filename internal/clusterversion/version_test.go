@@ -12,23 +12,21 @@ import (
 )
 
 func TestManualHasTheTable(t *testing.T) {
-	page, err := os.ReadFile("../../docs/running.md")
+	page, err := os.ReadFile("../../docs/compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(page), "\n## Upgrade\n")
+	_, section, _ := strings.Cut(string(page), "\n## Cluster versions\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	var got, want []string
-	for _, row := range regexp.MustCompile(`(?m)^\| (\d+) \| [^|]+ \| ([^|]+) \|`).FindAllStringSubmatch(section, -1) {
-		if row[1] != fmt.Sprint(First) {
-			got = append(got, row[1]+": "+row[2])
-		}
+	for _, row := range regexp.MustCompile(`(?m)^\| (\d+) \| ([^|]+) \|`).FindAllStringSubmatch(section, -1) {
+		got = append(got, row[1]+": "+row[2])
 	}
 	for _, f := range table {
 		want = append(want, fmt.Sprintf("%d: %s", f.since, f.text))
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("docs/running.md has\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+		t.Errorf("docs/compatibility.md has\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// See "What applications see" in docs/backup.md.
+// See "What applications see" in docs/disaster-recovery.md.
 func TestWatcherScansAgainOnlyIfTold(t *testing.T) {
 	told := []store.Code{store.Compacted, store.TokenMismatch, store.NoSuchKeyspace, store.WritesLost}
 	w := &watcher{process: &process{lossy: true, recovers: true}, space: &shard.Keyspace{Mode: store.AP}}

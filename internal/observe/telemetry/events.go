@@ -70,7 +70,7 @@ func (l *Leaderless) Took() time.Duration {
 	return took
 }
 
-var connsLimited = Define("counter", "kv_node_connections_limited_total", "Connections that the node closed or refused because there were too many, by the limit.", "limit")
+var connsLimited = Define("counter", "kv_node_connections_limited_total", "Connections closed or rejected at a limit.", "limit")
 
 // limitedPause is the minimum time between two reports of one limit.
 const limitedPause = 10 * time.Second

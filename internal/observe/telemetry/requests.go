@@ -13,10 +13,10 @@ import (
 
 // The metrics of requests.
 var (
-	requests       = Define("counter", "kv_node_requests_total", "Reads and writes that were answered.", "keyspace", "op", "level", "outcome")
-	requestSeconds = Define("histogram", "kv_node_request_seconds", "How long the node took to serve a read or a write.", "op", "level")
-	shed           = Define("counter", "kv_node_shed_total", "Reads and writes that were refused as Overloaded, by the limit they were past.", "keyspace", "op", "limit")
-	failures       = Define("counter", "kv_node_errors_total", "Reads and writes that were answered with an error, by its code.", "keyspace", "code")
+	requests       = Define("counter", "kv_node_requests_total", "Completed requests.", "keyspace", "op", "level", "outcome")
+	requestSeconds = Define("histogram", "kv_node_request_seconds", "Request latency.", "op", "level")
+	shed           = Define("counter", "kv_node_shed_total", "Requests rejected as Overloaded.", "keyspace", "op", "limit")
+	failures       = Define("counter", "kv_node_errors_total", "Failed requests.", "keyspace", "code")
 )
 
 const (

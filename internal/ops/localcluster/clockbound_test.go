@@ -93,7 +93,7 @@ var clockCommands = []clockCommand{
 	}},
 }
 
-// TestBoundOnTheClock checks "Revisions after a restore" in docs/backup.md: "The clock must not be behind by more
+// TestBoundOnTheClock checks "Revisions after a restore" in docs/disaster-recovery.md: "The clock must not be behind by more
 // than the time since the keyspace was last restored, recovered or created again."
 func TestBoundOnTheClock(t *testing.T) {
 	linktest.Large(t)

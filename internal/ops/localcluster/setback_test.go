@@ -230,7 +230,7 @@ func codeOf(err error) store.Code {
 // outcomes are the errors that a running application gets after a set-back.
 type outcomes struct{ session, write, watch, mirror, lease store.Code }
 
-// The table in docs/backup.md has these outcomes.
+// The table in docs/disaster-recovery.md has these outcomes.
 func TestRunningApplicationSeesWhatTheManualSays(t *testing.T) {
 	linktest.Large(t)
 	eachSetBack(t, func(t *testing.T, s *site, way string) {

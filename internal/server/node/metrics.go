@@ -27,174 +27,174 @@ import (
 
 // nodeMetrics are the metrics of the node itself.
 var nodeMetrics = []telemetry.Row[*scrape]{
-	telemetry.Gauge("kv_node_not_ready_reasons", "How many reasons the node has not to be ready.",
+	telemetry.Gauge("kv_node_not_ready_reasons", "Failing readiness checks.",
 		func(s *scrape) int { return s.reasons }),
-	telemetry.Gauge("kv_node_draining", "1 if the node leads nothing any more, as it was told to.",
+	telemetry.Gauge("kv_node_draining", "1 if the node is drained.",
 		func(s *scrape) float64 { return truth(s.node.placement.Draining()) }),
-	telemetry.Gauge("kv_node_certificate_remaining_seconds", "Time until the node's certificate or its CA ends; absent without certificates.",
+	telemetry.Gauge("kv_node_certificate_remaining_seconds", "Time until the node's certificate or CA expires; absent without TLS.",
 		func(s *scrape) float64 { left, ok := s.node.certLeft(); return ifKnown(left.Seconds(), ok) }),
-	telemetry.Gauge("kv_node_backup_age_seconds", "Time since the last complete backup of the cluster began; absent before the first one.",
+	telemetry.Gauge("kv_node_backup_age_seconds", "Time since the last complete backup started; absent before the first.",
 		func(s *scrape) float64 {
 			began := s.node.catalog.LastBackup()
 			return ifKnown(max(0, s.node.cfg.Clock().Sub(began).Seconds()), !began.IsZero())
 		}),
-	telemetry.Gauge("kv_node_members", "Nodes that gossip counts as alive, with this one.",
+	telemetry.Gauge("kv_node_members", "Live nodes according to gossip, including this one.",
 		func(s *scrape) int { return len(s.node.members.List()) }),
-	telemetry.Gauge("kv_node_fault_rules", "Rules in force that cut or slow this node's links on purpose.",
+	telemetry.Gauge("kv_node_fault_rules", "Active injected network faults.",
 		func(s *scrape) int { return len(s.node.endpoint.Rules().List()) }),
-	telemetry.Gauge("kv_node_groups", "Groups of which the node holds a replica, or shall hold one.",
+	telemetry.Gauge("kv_node_groups", "Groups held by or assigned to the node.",
 		func(s *scrape) int { return len(s.groups) }),
-	telemetry.Gauge("kv_node_groups_unlisted", "Groups that are left out of the metrics by group, because there are too many.",
+	telemetry.Gauge("kv_node_groups_unlisted", "Groups omitted from per-group metrics.",
 		func(s *scrape) int { return max(0, len(s.groups)-maxGroups) }),
-	telemetry.Gauge("kv_node_requests_in_flight", "Reads and writes that are being served.",
+	telemetry.Gauge("kv_node_requests_in_flight", "Requests in progress.",
 		func(s *scrape) int64 { return s.node.traffic.Requests.Load() }),
-	telemetry.Gauge("kv_node_streams", "Streams by which clients send many requests.",
+	telemetry.Gauge("kv_node_streams", "Multiplexed client streams.",
 		func(s *scrape) int64 { return s.node.traffic.Streams.Load() }),
-	telemetry.Gauge("kv_node_buffer_bytes", "Memory for large requests that arrive and for answers that clients have not read.",
+	telemetry.Gauge("kv_node_buffer_bytes", "Memory for large incoming requests and unread responses.",
 		func(s *scrape) int64 { return s.node.buffers.Used() }),
-	telemetry.Gauge("kv_node_watches", "Watches that are open.",
+	telemetry.Gauge("kv_node_watches", "Open watches.",
 		func(s *scrape) int64 { return s.node.traffic.Watches.Load() }),
-	telemetry.Gauge("kv_node_peer_streams", "Streams that other nodes have opened to replicas here.",
+	telemetry.Gauge("kv_node_peer_streams", "Incoming peer streams.",
 		func(s *scrape) int64 { return s.node.traffic.PeerStreams.Load() }),
-	telemetry.Gauge("kv_node_connections", "Connections that are open, of clients and between nodes, either way.",
+	telemetry.Gauge("kv_node_connections", "Open client and peer connections.",
 		func(s *scrape) int { return s.node.endpoint.Connections() }),
-	telemetry.Counter("kv_node_output_dropped_lines_total", "Lines for stderr that were dropped, because they were not read or could not be written.",
+	telemetry.Counter("kv_node_output_dropped_lines_total", "Log lines dropped because stderr was blocked or failed.",
 		func(s *scrape) uint64 { return s.node.cfg.DroppedLines() }),
 }
 
 // balanceMetrics are the metrics of balancing.
 var balanceMetrics = []telemetry.Row[*Node]{
-	telemetry.Gauge("kv_node_balance_paused", "1 if an operator has paused balancing.",
+	telemetry.Gauge("kv_node_balance_paused", "1 if balancing is paused.",
 		func(n *Node) float64 { return truth(n.catalog.BalancingPaused()) }),
-	telemetry.Gauge("kv_node_balance_running_moves", "Moves of replicas in progress in the cluster; only at the catalog's leader.",
+	telemetry.Gauge("kv_node_balance_running_moves", "Replica moves in progress; only on the catalog leader.",
 		func(n *Node) float64 { p := n.balancer.Progress(); return ifKnown(float64(p.GetRunning()), p != nil) }),
-	telemetry.Gauge("kv_node_balance_planned_moves", "Moves of replicas that have not begun; only at the catalog's leader.",
+	telemetry.Gauge("kv_node_balance_planned_moves", "Pending replica moves; only on the catalog leader.",
 		func(n *Node) float64 { p := n.balancer.Progress(); return ifKnown(float64(p.GetPlanned()), p != nil) }),
-	telemetry.Counter("kv_node_balance_moves_total", "Moves of replicas that this node began for balance.",
+	telemetry.Counter("kv_node_balance_moves_total", "Balancing moves started by this node.",
 		func(n *Node) uint64 { return n.balancer.Begun() }),
 }
 
 // storageMetrics are the metrics of the node's storage.
 var storageMetrics = []telemetry.Row[*scrape]{
-	telemetry.Gauge("kv_node_disk_used_bytes", "Size of the files in the data directory.",
+	telemetry.Gauge("kv_node_disk_used_bytes", "Size of the data directory.",
 		func(s *scrape) uint64 { return s.disk.Bytes }),
-	telemetry.Gauge("kv_node_disk_free_bytes", "What is left of the disk they are on; absent where nobody can say.",
+	telemetry.Gauge("kv_node_disk_free_bytes", "Free disk space; absent if unknown.",
 		func(s *scrape) float64 { return ifKnown(float64(s.disk.Disk.Free), s.disk.Disk.Total > 0) }),
-	telemetry.Gauge("kv_node_disk_size_bytes", "Size of that disk, without what is reserved for root.",
+	telemetry.Gauge("kv_node_disk_size_bytes", "Disk capacity, excluding space reserved for root.",
 		func(s *scrape) float64 { return ifKnown(float64(s.disk.Disk.Total), s.disk.Disk.Total > 0) }),
-	telemetry.Counter("kv_node_log_written_bytes_total", "Written to the storage's log.",
+	telemetry.Counter("kv_node_log_written_bytes_total", "Bytes written to the write-ahead log.",
 		func(s *scrape) uint64 { return s.disk.Written }),
-	telemetry.Gauge("kv_node_memtable_bytes", "In memory, to be written to tables on disk.",
+	telemetry.Gauge("kv_node_memtable_bytes", "Size of the memtables.",
 		func(s *scrape) uint64 { return s.disk.MemTable }),
-	telemetry.Gauge("kv_node_memory_keyspaces_bytes", "What keyspaces with durability memory hold.",
+	telemetry.Gauge("kv_node_memory_keyspaces_bytes", "Size of in-memory keyspaces.",
 		func(s *scrape) uint64 { return s.memory.Bytes + s.memory.MemTable }),
-	telemetry.Counter("kv_node_storage_reads_total", "Searches for a key in the storage, and rows that scans have stepped over.",
+	telemetry.Counter("kv_node_storage_reads_total", "Key lookups and scanned rows.",
 		func(s *scrape) uint64 { return s.disk.Reads }),
-	telemetry.Counter("kv_node_cache_hits_total", "Blocks of tables that were found in the cache.",
+	telemetry.Counter("kv_node_cache_hits_total", "Block cache hits.",
 		func(s *scrape) uint64 { return s.disk.Hits }),
-	telemetry.Counter("kv_node_cache_misses_total", "Blocks of tables that had to be read.",
+	telemetry.Counter("kv_node_cache_misses_total", "Block cache misses.",
 		func(s *scrape) uint64 { return s.disk.Misses }),
-	telemetry.Gauge("kv_node_compaction_debt_bytes", "What is to be compacted, an estimate.",
+	telemetry.Gauge("kv_node_compaction_debt_bytes", "Estimated compaction backlog.",
 		func(s *scrape) uint64 { return s.disk.Debt }),
-	telemetry.Gauge("kv_node_level0_sublevels", "Layers of tables that are not compacted yet; writes are stopped at twelve.",
+	telemetry.Gauge("kv_node_level0_sublevels", "Level 0 sublevels; writes stall at twelve.",
 		func(s *scrape) int { return s.disk.Sublevels }),
-	telemetry.Counter("kv_node_write_stalls_total", "How often writes were stopped until something was flushed or compacted.",
+	telemetry.Counter("kv_node_write_stalls_total", "Write stalls waiting for a flush or compaction.",
 		func(s *scrape) uint64 { return s.disk.Stalls }),
 }
 
 // cpMetrics are the metrics of each replica of a cp group.
 var cpMetrics = []telemetry.Row[cpGroup]{
-	telemetry.Gauge("kv_node_raft_leader", "1 if this replica leads its group.",
+	telemetry.Gauge("kv_node_raft_leader", "1 if the replica is the leader.",
 		func(g cpGroup) float64 { return truth(g.Role == "leader") }, perGroup...),
-	telemetry.Gauge("kv_node_raft_leader_known", "1 if the replica knows a leader of its group.",
+	telemetry.Gauge("kv_node_raft_leader_known", "1 if the replica knows a leader.",
 		func(g cpGroup) float64 { return truth(g.Leader != "") }, perGroup...),
-	telemetry.Gauge("kv_node_raft_term", "The term the replica is at.",
+	telemetry.Gauge("kv_node_raft_term", "Current term.",
 		func(g cpGroup) uint64 { return g.Term }, perGroup...),
-	telemetry.Gauge("kv_node_raft_last_index", "Index of the last entry in the replica's log.",
+	telemetry.Gauge("kv_node_raft_last_index", "Last log index.",
 		func(g cpGroup) uint64 { return g.Last }, perGroup...),
-	telemetry.Gauge("kv_node_raft_commit_index", "Index up to which the replica knows the log to be committed.",
+	telemetry.Gauge("kv_node_raft_commit_index", "Commit index.",
 		func(g cpGroup) uint64 { return g.Commit }, perGroup...),
-	telemetry.Gauge("kv_node_raft_applied_index", "Index of the last entry in the replica's state.",
+	telemetry.Gauge("kv_node_raft_applied_index", "Applied index.",
 		func(g cpGroup) uint64 { return g.Applied }, perGroup...),
-	telemetry.Gauge("kv_node_raft_last_contact_seconds", "How long ago a replica that does not lead heard its leader.",
+	telemetry.Gauge("kv_node_raft_last_contact_seconds", "Time since a follower heard from its leader.",
 		func(g cpGroup) float64 { return ifKnown(g.Heard.Seconds(), g.Followed) }, perGroup...),
-	telemetry.Counter("kv_node_raft_entries_total", "Log entries that this replica proposed as leader.",
+	telemetry.Counter("kv_node_raft_entries_total", "Log entries proposed.",
 		func(g cpGroup) uint64 { return g.Entries }, perGroup...),
-	telemetry.Counter("kv_node_raft_commands_total", "Commands in those entries.",
+	telemetry.Counter("kv_node_raft_commands_total", "Commands in proposed entries.",
 		func(g cpGroup) uint64 { return g.Commands }, perGroup...),
-	telemetry.Gauge("kv_node_raft_queue_bytes", "Commands that wait to be proposed.",
+	telemetry.Gauge("kv_node_raft_queue_bytes", "Commands waiting to be proposed.",
 		func(g cpGroup) int64 { return g.Queued }, perGroup...),
-	telemetry.Counter("kv_node_read_index_rounds_total", "Read-index rounds that the replica ran.",
+	telemetry.Counter("kv_node_read_index_rounds_total", "Read-index rounds.",
 		func(g cpGroup) uint64 { return g.Rounds }, perGroup...),
-	telemetry.Counter("kv_node_read_index_failed_total", "Of those, the ones that confirmed no leader.",
+	telemetry.Counter("kv_node_read_index_failed_total", "Read-index rounds that confirmed no leader.",
 		func(g cpGroup) uint64 { return g.Failed }, perGroup...),
-	telemetry.Counter("kv_node_read_index_reads_total", "Reads, and questions of other replicas, that those rounds served.",
+	telemetry.Counter("kv_node_read_index_reads_total", "Reads and follower requests served by read-index rounds.",
 		func(g cpGroup) uint64 { return g.Reads }, perGroup...),
 }
 
 // apMetrics are the metrics of each replica of an ap group.
 var apMetrics = []telemetry.Row[apGroup]{
-	telemetry.Gauge("kv_node_ap_writes", "Writes that the replica has, with those that were superseded or lost since.",
+	telemetry.Gauge("kv_node_ap_writes", "Writes known to the replica, including superseded and lost ones.",
 		func(g apGroup) uint64 { return g.Revision }, perGroup...),
-	telemetry.Gauge("kv_node_ap_staleness_seconds", "How old the replica's state is at most, by what all members have proved; absent while one was never heard.",
+	telemetry.Gauge("kv_node_ap_staleness_seconds", "Upper bound on staleness; absent until every member has responded.",
 		func(g apGroup) float64 { return ifKnown(g.Age.Seconds(), g.Proved) }, perGroup...),
-	telemetry.Gauge("kv_node_ap_actors", "Actors that the replica's vector names: lives of replicas that took writes.",
+	telemetry.Gauge("kv_node_ap_actors", "Actors (replica incarnations that accepted writes) in the version vector.",
 		func(g apGroup) int { return g.Actors }, perGroup...),
-	telemetry.Gauge("kv_node_ap_closed_actors", "Actors that have ended and were closed.",
+	telemetry.Gauge("kv_node_ap_closed_actors", "Closed actors.",
 		func(g apGroup) int { return g.Closed }, perGroup...),
-	telemetry.Gauge("kv_node_ap_open_actors", "Actors with writes that are not closed yet; they accumulate while a member is away.",
+	telemetry.Gauge("kv_node_ap_open_actors", "Actors with writes that are not closed; they accumulate while a member is down.",
 		func(g apGroup) int { return g.Open }, perGroup...),
-	telemetry.Gauge("kv_node_ap_token_actors", "Actors that session tokens list one by one.",
+	telemetry.Gauge("kv_node_ap_token_actors", "Actors listed individually in session tokens.",
 		func(g apGroup) int { return g.Listed }, perGroup...),
-	telemetry.Gauge("kv_node_ap_queue_bytes", "Writes that wait to be applied.",
+	telemetry.Gauge("kv_node_ap_queue_bytes", "Writes waiting to be applied.",
 		func(g apGroup) int64 { return g.Queued }, perGroup...),
-	telemetry.Counter("kv_node_ap_emptied_total", "In memory: how often the end of its process emptied the replica.",
+	telemetry.Counter("kv_node_ap_emptied_total", "Times a restart emptied the in-memory replica.",
 		func(g apGroup) uint64 { return g.Emptied }, perGroup...),
-	telemetry.Gauge("kv_node_ap_lost_writes", "In memory: writes that the replica held and that are gone, at least.",
+	telemetry.Gauge("kv_node_ap_lost_writes", "Lower bound on writes lost by the in-memory replica.",
 		func(g apGroup) uint64 { return g.Lost }, perGroup...),
 }
 
 // keyspaceMetrics are the metrics of each keyspace that has a replica on the node.
 var keyspaceMetrics = []telemetry.Row[keyspaceSize]{
-	telemetry.Gauge("kv_node_keyspace_bytes", "Current keys and values in the node's replicas of the keyspace, without logs and history.",
+	telemetry.Gauge("kv_node_keyspace_bytes", "Current keys and values in local replicas, excluding logs and history.",
 		func(k keyspaceSize) uint64 { return k.bytes }, "keyspace"),
-	telemetry.Gauge("kv_node_keyspace_quota_bytes", "Quota of the whole keyspace; 0 if it has none.",
+	telemetry.Gauge("kv_node_keyspace_quota_bytes", "Keyspace quota, or 0 for none.",
 		func(k keyspaceSize) uint64 { return k.quota }, "keyspace"),
 }
 
 // eventMetrics count what has happened since the node began.
 var eventMetrics = []telemetry.Row[*metrics]{
-	telemetry.Counter("kv_node_raft_leader_losses_total", "How often a replica here ceased to know a leader.",
+	telemetry.Counter("kv_node_raft_leader_losses_total", "Times a local replica lost its leader.",
 		func(m *metrics) uint64 { return m.replicas.Leaderless.Losses() }),
-	telemetry.Counter("kv_node_raft_leaderless_seconds_total", "How long replicas here knew no leader, all together.",
+	telemetry.Counter("kv_node_raft_leaderless_seconds_total", "Time without a leader, summed over local replicas.",
 		func(m *metrics) float64 { return m.replicas.Leaderless.Took().Seconds() }),
-	telemetry.Counter("kv_node_panics_total", "Requests that ended because the code that served them failed; each is a bug.",
+	telemetry.Counter("kv_node_panics_total", "Panics in request handlers; each is a bug.",
 		func(m *metrics) uint64 { return m.panics.Load() }),
-	telemetry.Counter("kv_node_ap_commits_total", "Batches of writes that were committed, over all groups.",
+	telemetry.Counter("kv_node_ap_commits_total", "Committed write batches.",
 		func(m *metrics) uint64 { return m.replicas.APCommits.Load() }),
-	telemetry.Counter("kv_node_ap_committed_writes_total", "Writes in those batches, own and of peers.",
+	telemetry.Counter("kv_node_ap_committed_writes_total", "Committed writes, local and replicated.",
 		func(m *metrics) uint64 { return m.replicas.APWrites.Load() }),
-	telemetry.Counter("kv_node_ap_commit_seconds_total", "How long those commits took, all together.",
+	telemetry.Counter("kv_node_ap_commit_seconds_total", "Time spent committing.",
 		func(m *metrics) float64 { return time.Duration(m.replicas.APCommitTime.Load()).Seconds() }),
-	telemetry.Counter("kv_node_ap_snapshots_sent_total", "Snapshots that were sent to peers behind the log.",
+	telemetry.Counter("kv_node_ap_snapshots_sent_total", "Snapshots sent to lagging peers.",
 		func(m *metrics) uint64 { return m.replicas.SnapshotsSent.Load() }),
-	telemetry.Counter("kv_node_ap_snapshots_merged_total", "Snapshots of peers that were merged.",
+	telemetry.Counter("kv_node_ap_snapshots_merged_total", "Peer snapshots merged.",
 		func(m *metrics) uint64 { return m.replicas.SnapshotsMerged.Load() }),
-	telemetry.Counter("kv_node_scrubs_total", "Replicas that were digested for a scrub.",
+	telemetry.Counter("kv_node_scrubs_total", "Replicas scrubbed.",
 		func(m *metrics) uint64 { return m.admin.Scrubs.Load() }),
-	telemetry.Counter("kv_node_scrub_unreadable_rows_total", "Rows that scrubs found not to read as they were written.",
+	telemetry.Counter("kv_node_scrub_unreadable_rows_total", "Corrupt rows found by scrubs.",
 		func(m *metrics) uint64 { return m.admin.UnreadableRows.Load() }),
 }
 
 // These metrics have labels of their own, or are not read from a single value.
 var (
-	readyMetric   = telemetry.Define("gauge", "kv_node_ready", "1 if the node serves, as /readyz says.")
-	infoMetric    = telemetry.Define("gauge", "kv_node_info", "1; what the node is stands in the labels.", "node", "cluster", "zone", "version")
-	backlogMetric = telemetry.Define("gauge", "kv_node_ap_backlog_writes", "Of the writes that are here, those that a peer has not confirmed to hold.", "keyspace", "group", "peer")
-	stalledMetric = telemetry.Define("gauge", "kv_node_ap_stalled_seconds", "How long the replica has received none of the writes that a reachable peer has and it lacks; absent for unreachable peers.", "keyspace", "group", "peer")
-	lostMetric    = telemetry.Define("gauge", "kv_node_group_lost", "1 for a group of the cluster of which gossip counts no replica as alive, or whose recovery is not finished; absent for others.", perGroup...)
+	readyMetric   = telemetry.Define("gauge", "kv_node_ready", "1 if /readyz succeeds.")
+	infoMetric    = telemetry.Define("gauge", "kv_node_info", "Always 1; the labels describe the node.", "node", "cluster", "zone", "version")
+	backlogMetric = telemetry.Define("gauge", "kv_node_ap_backlog_writes", "Writes that the peer has not confirmed.", "keyspace", "group", "peer")
+	stalledMetric = telemetry.Define("gauge", "kv_node_ap_stalled_seconds", "Time without receiving any missing write from the peer; absent if it is unreachable.", "keyspace", "group", "peer")
+	lostMetric    = telemetry.Define("gauge", "kv_node_group_lost", "1 if a group has no live replica or its recovery is unfinished; otherwise absent.", perGroup...)
 	sizeMetric    = telemetry.Define("gauge", "kv_node_group_bytes", "Current keys and values in the replica, without logs and history.", perGroup...)
-	fsyncsMetric  = telemetry.Define("histogram", "kv_node_fsync_seconds", "Syncs of the storage's log.")
+	fsyncsMetric  = telemetry.Define("histogram", "kv_node_fsync_seconds", "Write-ahead log fsync latency.")
 )
 
 // metrics are the metrics of a node, with the counts of what was reported to it.

@@ -117,9 +117,14 @@ func (f *flags) parse(args []string, getenv func(string) string) (node.Config, e
 	return f.cfg, f.check()
 }
 
+// envName returns the environment variable that sets a flag.
+func envName(flag *pflag.Flag) string {
+	return "KV_" + strings.ToUpper(strings.ReplaceAll(flag.Name, "-", "_"))
+}
+
 func (f *flags) fromEnvironment(getenv func(string) string) (err error) {
 	f.set.VisitAll(func(flag *pflag.Flag) {
-		name := "KV_" + strings.ToUpper(strings.ReplaceAll(flag.Name, "-", "_"))
+		name := envName(flag)
 		value := getenv(name)
 		if flag.Changed || value == "" || err != nil {
 			return

@@ -12,6 +12,8 @@ import (
 	"github.com/dialkv/dialkv/internal/yamlfile"
 )
 
+//go:generate go test . -run TestReferenceIsCurrent -rewrite
+
 // printSettings writes all settings as a file for --config. Each line has a comment with the
 // origin of its value.
 func (f *flags) printSettings(out io.Writer) error {
