@@ -183,7 +183,7 @@ func TestLevelFromPracticeSolvesNoVariant(t *testing.T) {
 }
 
 func TestHomeworkOfTheManual(t *testing.T) {
-	dir, text := t.TempDir(), yamlAfter(t, "## Homework for marks")
+	dir, text := t.TempDir(), yamlAfter(t, "## Graded homework")
 	file := filepath.Join(dir, "week3.yaml")
 	write(t, filepath.Join(dir, "no-quorum.yaml"), example(t)+yamlAfter(t, "### Variants"))
 	write(t, filepath.Join(dir, "unlimited.yaml"), strings.Replace(example(t), "max_actions: 3", "", 1))

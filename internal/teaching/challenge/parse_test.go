@@ -22,7 +22,7 @@ func manual(t *testing.T) string {
 // example returns the challenge of the manual.
 func example(t *testing.T) string {
 	t.Helper()
-	return yamlAfter(t, "## Writing a challenge")
+	return yamlAfter(t, "## Write a challenge")
 }
 
 // yamlAfter returns the first YAML after a heading of the manual.
