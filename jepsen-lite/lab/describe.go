@@ -77,14 +77,14 @@ func (r Result) Request() string {
 
 // errorWords describes the errors that lessons show.
 var errorWords = map[store.Code]string{
-	store.Unavailable:        "refused, not available",
+	store.Unavailable:        "rejected, not available",
 	store.NotReplicated:      "an error, because too few replicas have it",
-	store.SessionUnreachable: "refused, no reachable replica is new enough for this session",
-	store.TooStale:           "refused, the replica may be too old",
-	store.LevelUnsupported:   "refused, this keyspace has no such level",
-	store.Unsupported:        "refused, this keyspace has no such operation",
-	store.Conflict:           "refused, its condition does not hold",
-	store.Overloaded:         "refused, too busy",
+	store.SessionUnreachable: "rejected, no reachable replica is new enough for this session",
+	store.TooStale:           "rejected, the replica may be too old",
+	store.LevelUnsupported:   "rejected, this keyspace has no such level",
+	store.Unsupported:        "rejected, this keyspace has no such operation",
+	store.Conflict:           "rejected, its condition does not hold",
+	store.Overloaded:         "rejected, too busy",
 }
 
 // describeAnswer describes the answer of an operation on data.
@@ -92,11 +92,11 @@ func describeAnswer(function string, args, answer values) string {
 	code := store.Code(answer.text("code"))
 	switch {
 	case answer["outcome"] == string(store.Unclear) && code != store.NotReplicated:
-		return "no answer, so the outcome is unknown"
+		return "no response, so the outcome is unknown"
 	case code == store.Conflict && (function == "put" || function == "delete") && args["create"] != true && args["fence"] == nil:
-		return "refused, the key has a value, so the write needs after-read" + either(function == "put", " or blind", "")
+		return "rejected, the key has a value, so the write needs after-read" + either(function == "put", " or blind", "")
 	case code != "":
-		return cmp.Or(errorWords[code], "refused with the error "+string(code))
+		return cmp.Or(errorWords[code], "rejected with the error "+string(code))
 	case function == "get" || function == "scan":
 		return "gets " + valueWords(answer["values"], answer["fields"])
 	case function == "incr":
@@ -213,7 +213,7 @@ func describeReplicas(key string, answer values) string {
 func describeLoad(answer values) string {
 	parts := []string{format.Count(answer.count("ok"), "operation") + " succeeded"}
 	for _, f := range []struct{ field, words string }{
-		{"conflicts", "had a conflict"}, {"failed", "failed"}, {"unknown", "got no answer"}, {"dropped", "could not begin"},
+		{"conflicts", "had a conflict"}, {"failed", "failed"}, {"unknown", "got no response"}, {"dropped", "could not begin"},
 	} {
 		if n := answer.count(f.field); n > 0 {
 			parts = append(parts, fmt.Sprint(n, " ", f.words))

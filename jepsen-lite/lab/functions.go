@@ -12,7 +12,7 @@ func data(own ...argument) []argument {
 		argument{"at", kindNode, false, "node that gets the operation and routes it; by default the client chooses"},
 		argument{"session", kindText, false, "name of the session, which the levels monotonic, read-your-writes and causal need; by default a new one for each operation"},
 		argument{"client", kindText, false, "name of the person, for the picture and for check with a model; by default that of the session, or Client"},
-		argument{"timeout", kindTime, false, "for the operation with its retries; 2s if absent"},
+		argument{"timeout", kindTime, false, "for the operation with its retries; 2s by default"},
 	)
 }
 
@@ -38,7 +38,7 @@ func functions() []function {
 	key := argument{"key", kindKey, true, "KEYSPACE/KEY"}
 	keyspace := argument{"keyspace", kindKeyspace, true, "name of the keyspace"}
 	node := argument{"node", kindNodes, true, "n1, several with commas, or leader:KEYSPACE"}
-	patience := argument{"within", kindTime, false, "how long to wait for it; 10s if absent"}
+	patience := argument{"within", kindTime, false, "how long to wait for it; 10s by default"}
 	value := argument{"value", kindText, true, "value to write; the checkers need a different value for each write"}
 	field := argument{"field", kindText, false, "field of a map, or member of a set"}
 	links := argument{"links", kindLinks, true, "`n1->n2` in one direction, `n1<->n2` in both; each end may be a list or `*`"}
@@ -48,10 +48,10 @@ func functions() []function {
 		{"delete", "Remove a key, a field or a member. " + answers, writing(key, field), remove},
 		{"add", "Add a member to a set. " + answers, writing(key, value), add},
 		{"cas", "Write if the key holds the expected value; cp. " + answers, data(key, value, argument{"expect", kindText, true, "value that the key must have"}), compareAndSet},
-		{"incr", "Add to a counter. " + answers, writing(key, argument{"by", kindNumber, false, "1 if absent"}), increment},
-		{"scan", "Read all keys with a prefix. Returns keys, values and count.", reading(keyspace, argument{"prefix", kindText, false, "prefix of the keys; all keys if absent"}), scan},
-		{"lock", "Take a lock for the session; cp. Returns its fence.", data(keyspace, argument{"name", kindText, true, "of the lock"}, argument{"ttl", kindTime, false, "time after which the lock expires if it is not renewed; 2s if absent"}), lock},
-		{"unlock", "Release a lock of the session; cp.", []argument{{"name", kindText, true, "of the lock"}, {"session", kindText, false, "session that holds the lock"}}, unlock},
+		{"incr", "Add to a counter. " + answers, writing(key, argument{"by", kindNumber, false, "1 by default"}), increment},
+		{"scan", "Read all keys with a prefix. Returns keys, values and count.", reading(keyspace, argument{"prefix", kindText, false, "prefix of the keys; all keys by default"}), scan},
+		{"lock", "Acquire a lock for the session; cp. Returns its fencing token as fence.", data(keyspace, argument{"name", kindText, true, "name of the lock"}, argument{"ttl", kindTime, false, "time after which the lock expires if it is not renewed; 2s by default"}), lock},
+		{"unlock", "Release a lock of the session; cp.", []argument{{"name", kindText, true, "name of the lock"}, {"session", kindText, false, "session that holds the lock"}}, unlock},
 
 		{"ready", "Wait until every node is ready and serves every keyspace. Returns true or false.", []argument{patience}, ready},
 		{"converged", "Wait until all replicas of a keyspace are equal. Returns true or false.", []argument{keyspace, patience}, converged},
@@ -59,34 +59,34 @@ func functions() []function {
 		{"replicas", "Read the local copy of a key on every node. Returns the values of each node.", []argument{key}, replicas},
 		{"inside", "Look inside the replicas of a key. Returns for each node its role, term, commit and log on cp, and its vector and siblings on ap.", []argument{key}, lookInside},
 		{"status", "Read the status of a node. Returns ready, reasons, leads (the keyspaces that it leads) and hears (the nodes that it considers alive).", []argument{{"node", kindNode, true, "n1, or leader:KEYSPACE"}}, status},
-		{"sleep", "Let time pass.", []argument{{"for", kindTime, true, "duration"}}, sleepFor},
-		{"elapsed", "Returns how many milliseconds ago an activity ended.", []argument{{"since", kindText, true, "name of the activity"}}, elapsed},
-		{"await", "Wait for an activity that runs in the background. Returns its answer.", []argument{{"activity", kindText, true, "name of the activity"}, patience}, await},
-		{"load", "Run a workload of kvctl check run on a keyspace. Returns the number of operations that were ok, conflicts (a condition did not hold), failed, unknown and dropped (every client was busy).", []argument{{"workload", kindWorkload, true, "name of the workload"}, {"keyspace", kindKeyspace, true, "keyspace for the workload"}, {"for", kindTime, true, "duration"}, {"clients", kindCount, false, "10 if absent"}, {"rate", kindNumber, false, "operations a second, all clients together; 100 if absent"}}, load},
-		{"crowd", "Let many callers read a key at the same moment. Returns calls, served (calls with an answer), requests (sent to nodes), per_call (requests for each call), apart_ms (time between the first and the last answer), turned_away (how often a bulkhead was full) and opened (nodes for which a circuit breaker opened).", []argument{
-			key, {"callers", kindCount, false, "100 if absent"}, {"clients", kindCount, false, "clients that the callers share; 1 if absent"},
-			{"level", kindLevel, false, "strong, eventual, …; the keyspace's default if absent"}, {"timeout", kindTime, false, "for each caller, with its retries; 2s if absent"},
+		{"sleep", "Wait for a duration.", []argument{{"for", kindTime, true, "duration"}}, sleepFor},
+		{"elapsed", "Returns how many milliseconds ago an activity finished.", []argument{{"since", kindText, true, "name of the activity"}}, elapsed},
+		{"await", "Wait for an activity that runs in the background. Returns its result.", []argument{{"activity", kindText, true, "name of the activity"}, patience}, await},
+		{"load", "Run a workload of kvctl check run on a keyspace. Returns the number of operations that were ok, conflicts (a condition did not hold), failed, unknown and dropped (every client was busy).", []argument{{"workload", kindWorkload, true, "name of the workload"}, {"keyspace", kindKeyspace, true, "keyspace for the workload"}, {"for", kindTime, true, "duration"}, {"clients", kindCount, false, "10 by default"}, {"rate", kindNumber, false, "operations per second, across all clients; 100 by default"}}, load},
+		{"crowd", "Let many callers read a key at the same moment. Returns calls, served (successful calls), requests (sent to nodes), per_call (requests for each call), apart_ms (time between the first and the last response), turned_away (how often a bulkhead was full) and opened (nodes for which a circuit breaker opened).", []argument{
+			key, {"callers", kindCount, false, "100 by default"}, {"clients", kindCount, false, "clients that the callers share; 1 by default"},
+			{"level", kindLevel, false, "strong, eventual, …; defaults to the keyspace's level"}, {"timeout", kindTime, false, "for each caller, with its retries; 2s by default"},
 			{"hung", kindNode, false, "a node that hangs, and that the clients try first"},
 			{"later", kindTime, false, "time between opening the clients and the reads"},
 			{"plain", kindYes, false, "use no circuit breaker, bulkhead, retry budget or single flight, and retry every 50 ms"},
 		}, crowd},
-		{"check", "Run the checkers on the history so far. Returns verdict, and the verdict of each checker. With a model, returns model, violated, title, sentence and ops.", []argument{{"model", kindModel, false, "hold the operations since the last clear against this model, whatever their levels: " + strings.Join(anomaly.Models(), ", ")}, {"claims", kindClaims, false, "names of checkers; all that apply if absent"}, {"dump", kindYes, false, "also wait until all replicas are equal, and compare them"}}, judge},
+		{"check", "Run the checkers on the history so far. Returns verdict, and the verdict of each checker. With a model, returns model, violated, title, sentence and ops.", []argument{{"model", kindModel, false, "check the operations since the last clear against this model, regardless of their levels: " + strings.Join(anomaly.Models(), ", ")}, {"claims", kindClaims, false, "names of checkers; all that apply by default"}, {"dump", kindYes, false, "also wait until all replicas are equal, and compare them"}}, judge},
 
 		{"partition", "Split the nodes into groups that cannot reach each other. Replaces earlier cuts.", []argument{{"groups", kindSides, true, "`n1,n2|n3,n4,n5`, with every node once"}}, partition},
 		{"isolate", "Cut each of the nodes off from all other nodes.", []argument{node}, isolate},
 		{"cut", "Cut links in one direction or both.", []argument{links}, cut},
 		{"delay", "Delay messages on links.", []argument{links, {"by", kindTime, true, "delay in each direction"}, {"jitter", kindTime, false, "random part, added or subtracted"}}, delay},
-		{"drop", "Drop a part of the packets. Data on connections is not lost, but arrives 200 ms late.", []argument{links, {"percent", kindPercent, true, "percentage of packets"}}, drop},
-		{"narrow", "Limit the bandwidth of each connection.", []argument{links, {"rate", kindBytes, true, "bytes a second"}}, narrow},
-		{"heal", "Heal all links, then wait up to 10s until every node has all writes. With links, heal only these and do not wait.", []argument{{"links", kindLinks, false, "links as for cut; all if absent"}}, heal},
+		{"drop", "Drop a percentage of packets. Data on connections is not lost, but arrives 200 ms late.", []argument{links, {"percent", kindPercent, true, "percentage of packets"}}, drop},
+		{"narrow", "Limit the bandwidth of each connection.", []argument{links, {"rate", kindBytes, true, "bytes per second"}}, narrow},
+		{"heal", "Heal all links, then wait up to 10s until every node has all writes. With links, heal only these and do not wait.", []argument{{"links", kindLinks, false, "links as for cut; all by default"}}, heal},
 		{"kill", "Kill nodes, as kill -9 does.", []argument{node}, kill},
 		{"restart", "Restart nodes with the data on their disks, and wait until they are ready. A running node is first stopped gracefully.", []argument{node}, restart},
-		{"start", "Start those of the nodes that are not running, all at the same time, and wait until they are ready.", []argument{node}, start},
+		{"start", "Start any of the nodes that are stopped, simultaneously, and wait until they are ready.", []argument{node}, start},
 		{"pause", "Stop nodes as SIGSTOP does; real processes only.", []argument{node}, pause},
 		{"resume", "Resume paused nodes.", []argument{node}, resume},
 		{"slow-disk", "Make each disk sync of the nodes take longer; 0 heals.", []argument{node, {"by", kindTime, true, "extra time for each sync"}}, slowDisk},
 		{"fail-disk", "Make disk writes of the nodes fail. A node stops at its first failed write.", []argument{node, {"how", kindDisk, true, "full: no space left; error: every write fails; well: heals"}}, failDisk},
-		{"skew", "Set the wall clocks of the nodes wrong; 0 heals.", []argument{node, {"ahead", kindSkew, true, "such as 30s or -30s"}}, skew},
+		{"skew", "Offset the nodes' wall clocks; 0 heals.", []argument{node, {"ahead", kindSkew, true, "such as 30s or -30s"}}, skew},
 		{"transfer-leader", "Make a node the leader of all groups of a keyspace, and wait until it leads them.", []argument{keyspace, {"to", kindNode, true, "a node, such as n1"}}, transfer},
 	}
 }

@@ -19,11 +19,11 @@ var trial = flag.String("lab.trial", "", "internal: play this one lesson, in a p
 // planted lists planted bugs, each with a lesson that shows it and the activity that then does not
 // hold.
 var planted = []struct{ mutant, lesson, shows string }{
-	{"M1", "cap", "n3 refuses a strong read"},
+	{"M1", "cap", "n3 rejects a strong read"},
 	{"M1", "pacelc", "a strong read at a follower takes two round trips"},
-	{"M1", "region-lost", "two of five nodes refuse a strong read"},
-	{"M1", "split-brain", "the old leader refuses a strong read"},
-	{"M2", "paused-leader", "the old leader refuses a strong read"},
+	{"M1", "region-lost", "two of five nodes reject a strong read"},
+	{"M1", "split-brain", "the old leader rejects a strong read"},
+	{"M2", "paused-leader", "the old leader rejects a strong read"},
 	{"M4", "disk-full", "a write on one disk is not confirmed"},
 	{"M4", "one-way", "the write is not confirmed"},
 	{"M4", "raft-log", "check"},
@@ -41,7 +41,7 @@ var planted = []struct{ mutant, lesson, shows string }{
 	{"M16", "deletes", "users are equal again"},
 	{"M25", "slow-disk", "a write with two slow followers"},
 	{"M28", "quorum", "one copy does not confirm a write"},
-	{"M30", "thundering-herd", "a strong read shares no earlier answer"},
+	{"M30", "thundering-herd", "a strong read shares no earlier response"},
 	{"M43", "deletes", "tags are equal again"},
 	{"M48", "retry-storm", "callers with a budget"},
 }

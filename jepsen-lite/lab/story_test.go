@@ -171,7 +171,7 @@ func TestOutlineIsPlainEnglish(t *testing.T) {
 			"Ada writes “new” to notes/plan at n1, w=all: done (T).",
 			"Ada writes “new” to notes/plan at n1, w=all: done (T).",
 			"Messages between n1 and n2 or n3 are lost.",
-			"Client reads orders/1 at n1, level strong: refused, not available (T).",
+			"Client reads orders/1 at n1, level strong: rejected, not available (T).",
 			"Bob reads notes/plan at n2: gets “new” (T).",
 			"Copies of notes/plan: n1, n2 and n3 have “new”.",
 			"The network is healed.",

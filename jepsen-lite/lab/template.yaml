@@ -40,7 +40,7 @@ method:
     pauses: {after: 1}             # seconds, or a duration such as 500ms
   - name: an order is written on the larger side
     put: {at: n2, key: "orders/${customer}", value: tea, client: Ada, timeout: 10s}
-    tolerance: {outcome: ok}       # fields that the answer must have
+    tolerance: {outcome: ok}       # fields that the result must have
   - predict:                       # the answer is shown after the next step with a tolerance
       ask: Can the order be read from n1 at level strong?
       choices:                     # if ties a choice to the result, so that a wrong answer key fails
@@ -48,7 +48,7 @@ method:
         - {text: "no", if: {code: Unavailable}}
       answer: "no"
       why: n1 would have to ask a majority, which is two of three nodes, and it can reach none of the others.
-    name: n1 refuses               # without a name, the call is shown
+    name: n1 rejects               # without a name, the call is shown
     get: {at: n1, key: "orders/${customer}", level: strong, client: Bob, timeout: 1s}
     tolerance: {code: Unavailable}
   - heal

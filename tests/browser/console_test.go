@@ -80,7 +80,7 @@ func cutsOffTwoNodes(p *tab) {
 		p.waitFor(fmt.Sprintf(`document.querySelector("#cut-off").textContent === %q`, want))
 	}
 	p.press("#cut-off", "\r")
-	p.waitText("#net", "The network is cut: n1, n2 | n3, n4, n5.")
+	p.waitText("#net", "Network partition: n1, n2 | n3, n4, n5.")
 	p.waitText("#availability", "available on n3, n4, n5")
 	p.waitText("#ada-side", "2 of 5 nodes: no majority")
 	p.waitText("#bob-side", "3 of 5 nodes: a majority")
@@ -96,9 +96,9 @@ func writesOnBothSides(p *tab) {
 	})()`)
 	p.press("#ada-put", "\r")
 	p.press("#bob-put", "\r")
-	p.waitAnswer("ada", "✕ put orders/lunch: refused after", "n1 cannot reach a majority of the nodes. Nothing was written.")
+	p.waitAnswer("ada", "✕ put orders/lunch: rejected after", "n1 cannot reach a majority of the nodes. Nothing was written.")
 	p.waitAnswer("bob", "● put orders/lunch: ok", "bread")
-	if first := evaluate[string](p, `document.querySelector("#ada-answer").dataset.first`); first != "put orders/lunch: asking n1…" {
+	if first := evaluate[string](p, `document.querySelector("#ada-answer").dataset.first`); first != "put orders/lunch: waiting for n1…" {
 		p.t.Errorf("Ada first sees %q", first)
 	}
 	p.waitPicture("- - bread bread bread")
@@ -116,7 +116,7 @@ func writesOnBothSides(p *tab) {
 
 func resolvesTheConflict(p *tab) {
 	p.press("#heal", "\r")
-	p.waitText("#net", "All links work.")
+	p.waitText("#net", "All links are healthy.")
 	p.waitText("#availability", "1 conflict")
 	p.waitText("#resolve", "Conflict: 2 values")
 	p.waitPicture("bread+milk bread+milk bread+milk bread+milk bread+milk")
@@ -173,7 +173,7 @@ func TestMeasureDrawsABarForEachLevel(t *testing.T) {
 	p.Resize(390, 844)
 	p.checkConsole()
 	p.press("#measure-heal", "\r")
-	p.waitText("#net", "All links work.")
+	p.waitText("#net", "All links are healthy.")
 	p.CheckSilent()
 }
 

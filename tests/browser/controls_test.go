@@ -140,7 +140,7 @@ func breaksOneLink(p *tab) {
 	p.waitMark(".band:not(.gone)", "n3") // the band covers all nodes, and n3 is in its middle
 	p.choose("#link-do", "heal")
 	p.press(apply, "\r")
-	p.waitText("#net", "All links work.")
+	p.waitText("#net", "All links are healthy.")
 }
 
 // pressUntil presses a button until the answer contains a text, because operations can fail during
@@ -183,7 +183,7 @@ func readsAndWrites(p *tab) {
 	p.pressUntil("#ada-put", "● put carts/lunch: ok") // replaces the first value
 	p.waitFor(`[...document.querySelectorAll("#replicas tr")].every((r) => r.querySelectorAll(".value").length === 1)`)
 	p.press("#dial input:checked", kb.ArrowRight+kb.ArrowRight+kb.ArrowRight) // strong, which ap does not have
-	p.pressUntil("#ada-get", "✕ get carts/lunch: refused")
+	p.pressUntil("#ada-get", "✕ get carts/lunch: rejected")
 	p.press("#dial input:checked", kb.ArrowLeft+kb.ArrowLeft+kb.ArrowLeft)
 	p.waitMark(".mark.fail", "Ada")
 }

@@ -212,7 +212,7 @@ func valuesKeepTheirColour(p drawings) {
 
 func barsShowAnswers(p drawings) {
 	p.draw(`diagram({}, box(1200, 400))`)
-	p.expect(texts("[data-op]"), "put sent → ok 80 ms · 1 round trip; get eventual → paid <1 ms · 0 round trips; get strong → refused 2 s; put lost → outcome unknown 2 s")
+	p.expect(texts("[data-op]"), "put sent → ok 80 ms · 1 round trip; get eventual → paid <1 ms · 0 round trips; get strong → rejected 2 s; put lost → outcome unknown 2 s")
 	p.expect(`all("[data-marked]", (el) => el.dataset.op)`, "1; 2")
 	p.expect(texts("[data-network]"), "cut: n1 | n2 n3; healed")
 	const messages = `all("[data-message]", (el) => el.dataset.from + " " + el.dataset.to + (el.querySelector(".cross") ? " lost" : ""))`
@@ -230,7 +230,7 @@ func crowdedBarsAreBrief(p drawings) {
 		for (const state of run.states) state.links = %s;
 		diagram({run}, box(800, 400))`
 	p.draw(fmt.Sprintf(crowded, `[]`))
-	p.expect(texts("[data-op='1'], [data-op='3']"), "put payment sent → ok; get order strong → refused 2 s")
+	p.expect(texts("[data-op='1'], [data-op='3']"), "put payment sent → ok; get order strong → rejected 2 s")
 	p.expect(`document.querySelector("[data-op]").getScreenCTM().a > 1.1`, "true")
 	p.draw(fmt.Sprintf(crowded, `cut(["n2"], ["n3"], {delay_ms: 40})`))
 	p.expect(texts("[data-op='1']")+`.includes("1 round trip")`, "true")
@@ -241,7 +241,7 @@ func arrowsHaveNames(p drawings) {
 	p.expect(texts(".name"), "append; append; ok; get")
 	p.expect(`all("[data-message] .shaft", (el) => getComputedStyle(el).strokeOpacity < 1)`, "true; false; false; false")
 	p.expect(`document.querySelector("[role=img]").ariaLabel.match(/n\d to [^.]*/g).join("; ")`,
-		"n2 to n1: append, lost, not waited for; n2 to n3: append; n3 to n2: answer to append: ok; n1 to n2: get, lost")
+		"n2 to n1: append, lost, not waited for; n2 to n3: append; n3 to n2: response to append: ok; n1 to n2: get, lost")
 
 	p.draw(`const run = story();
 		for (const m of run.messages.slice(0, 3)) m.kind = "write";
@@ -256,7 +256,7 @@ func electionsOfTheKeysAreDrawn(p drawings) {
 		run.messages = [{...vote, sent: 1, arrived: 2}, vote, {...vote, group: "2/1"}, {...vote, from: "n3", to: "n2", sent: 140, arrived: 180, reply: true}];
 		diagram({run}, box(1200, 400))`)
 	p.expect(texts(".name"), "vote; yes")
-	p.expect(`all("[data-message]", (el) => el.textContent)`, "n2 to n3: vote, term 3; n3 to n2: answer to vote: yes, term 3")
+	p.expect(`all("[data-message]", (el) => el.textContent)`, "n2 to n3: vote, term 3; n3 to n2: response to vote: yes, term 3")
 }
 
 // An answer, a heal and the messages that the heal lets through can have the same time.

@@ -74,7 +74,7 @@ func TestKeyIsFoundComparedAndEditedByKeyboard(t *testing.T) {
 	put(t, orders, "eu/de/1002", order("open"), client.WithTTL(48*time.Hour))
 	p.openEntry("1002")
 	p.waitText("#key-values", `  "total": 34.50`)
-	p.waitText("#key-agreement", "All 5 hold the same.")
+	p.waitText("#key-agreement", "All 5 are in sync.")
 	p.waitText("#key-reach", "is complete")
 	p.checkScreen("keys-2-found")
 
@@ -101,7 +101,7 @@ func TestKeyIsFoundComparedAndEditedByKeyboard(t *testing.T) {
 	put(t, orders, "eu/de/1002", order("canceled"))
 	p.waitText("#key-values", `"canceled"`) // the page follows, but the dialog keeps the version with which it opened
 	p.press("#edit-save", "\r")
-	p.waitText("#edit-problem", "somebody else has changed the key")
+	p.waitText("#edit-problem", "another client has changed the key")
 	p.waitText("#edit-now", `"canceled"`)
 	p.checkScreen("keys-5-refused")
 	if item, err := orders.Get(t.Context(), "eu/de/1002"); err != nil || string(item.Value) != order("canceled") {

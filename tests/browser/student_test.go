@@ -43,7 +43,7 @@ func TestFirstTwoMinutesOfAStudent(t *testing.T) {
 			p.waitText("#first-guide", "Press Put to write it.")
 			p.checkFirstScreen("start")
 			p.operateUntil("Ada", "put", "Wrote ")
-			p.waitText("#first-guide", "Now cut the network.")
+			p.waitText("#first-guide", "Now partition the network.")
 			refusedOnCP(p, w)
 			acceptedOnAP(p, w)
 			if size == wideWindow {
@@ -112,7 +112,7 @@ func TestFirstScreenFollowsTheCluster(t *testing.T) {
 	p.waitText(cardOf("Bob"), "uses n3")
 	w.Post(t, "links", `{"do": "heal"}`)
 	w.Post(t, "node", `{"do": "kill", "node": "n5"}`)
-	p.waitText("#first-guide", "n5 does not answer.")
+	p.waitText("#first-guide", "n5 is not responding.")
 	w.Post(t, "node", `{"do": "restart", "node": "n5"}`)
 
 	p.press("#first-cp", kb.ArrowRight)

@@ -97,7 +97,7 @@ func TestUsersTryACut(t *testing.T) {
 			p.press("#to-console")
 			p.until(`document.querySelector("#main").checkVisibility() && document.querySelectorAll("#nodes td.ready").length === 3`)
 			p.press("#partition button")
-			p.until(`document.querySelector("#net").textContent === "The network is cut: n1 | n2, n3." && document.querySelector("#availability").textContent.includes("available on n2, n3")`)
+			p.until(`document.querySelector("#net").textContent === "Network partition: n1 | n2, n3." && document.querySelector("#availability").textContent.includes("available on n2, n3")`)
 			p.press("#ada-put")
 			p.press("#bob-put")
 			p.until(`["ada", "bob"].every((name) => document.querySelector("#" + name + "-answer :is(.ok, .fail, .unknown)"))`)

@@ -13,7 +13,7 @@ const marks: Record<string, string> = { ok: "●", fail: "✕", unknown: "◇" }
 const title = (o: Operation) => `${o.do} ${o.keyspace}/${o.key}`;
 
 // pending is shown until the answer arrives.
-export const pending = (o: Operation) => h("p", { class: "pending" }, `${title(o)}: asking ${o.at || "a node"}…`);
+export const pending = (o: Operation) => h("p", { class: "pending" }, `${title(o)}: waiting for ${o.at || "a node"}…`);
 
 // Cause says why a node is unavailable, and what to try next.
 export interface Cause { why: string; next: string }
@@ -30,9 +30,9 @@ export const refused = (e: Refused) => [h("p", { class: "outcome fail" }, `✕ $
 function failed(o: Operation, r: Reply, e: Failure, cause?: Cause): Element[] {
   const [why, next] = explain(e, cause);
   const unknown = r.outcome === "unknown", took = duration(r.took_ms);
-  const effect = o.do === "get" ? "" : unknown ? "The write may have happened. Read the key before you write again." : "Nothing was written.";
+  const effect = o.do === "get" ? "" : unknown ? "The write may have been applied. Read the key before you write again." : "Nothing was written.";
   return [
-    h("p", { class: `outcome ${r.outcome}` }, `${marks[r.outcome]} ${title(o)}: ${unknown ? "no answer after" : "refused after"} ${took}`),
+    h("p", { class: `outcome ${r.outcome}` }, `${marks[r.outcome]} ${title(o)}: ${unknown ? "no response after" : "rejected after"} ${took}`),
     h("p", {}, `${why} ${effect}`), ...(next ? [h("p", {}, `Try: ${next}.`)] : []),
   ];
 }
@@ -48,8 +48,8 @@ function succeeded(o: Operation, r: Reply): Element[] {
 // explain returns why an operation failed, and what to try next.
 function explain(e: Failure, cause?: Cause): [why: string, next: string] {
   if (e.code === "SessionUnreachable") return ["This node is missing a write that this client has already seen.", "the previous node, Heal all, or New session"];
-  if (e.code === "TooStale") return ["This node cannot prove that its value is new enough.", "another node, Heal all, or a weaker level"];
-  if (e.code === "LevelUnsupported") return ["This keyspace does not offer this level.", "another level, or a cp keyspace"];
+  if (e.code === "TooStale") return ["This node cannot prove that its value is recent enough.", "another node, Heal all, or a weaker level"];
+  if (e.code === "LevelUnsupported") return ["This keyspace does not support this consistency level.", "another level, or a cp keyspace"];
   if (cause && (e.code === "Unavailable" || e.code === "Unknown")) return [cause.why, cause.next];
   return [`${named(e.message)}.`, advice(e)];
 }
@@ -60,8 +60,8 @@ function proofOf(p: Proof): Element {
   if (p.level_served) facts.push(["level", `requested ${p.level_asked}, served ${p.level_served}${p.pacelc ? ` (${p.pacelc})` : ""}`]);
   if (p.vector) facts.push(["writes applied", vector(p.vector)]);
   if (p.waited_ms > 0) facts.push(["waited", `${duration(p.waited_ms)}${p.waited_for ? ` for ${named(p.waited_for)}` : ""}`]);
-  if (p.level_served) facts.push(["out of date by", p.staleness_ms === undefined ? "an unknown time" : `at most ${duration(p.staleness_ms)}`]);
-  return h("details", { class: "proof" }, h("summary", {}, `answered by ${p.node}`), h("dl", {}, ...facts.flatMap(([k, v]) => [h("dt", {}, k), h("dd", {}, v)])));
+  if (p.level_served) facts.push(["staleness", p.staleness_ms === undefined ? "unknown" : `at most ${duration(p.staleness_ms)}`]);
+  return h("details", { class: "proof" }, h("summary", {}, `served by ${p.node}`), h("dl", {}, ...facts.flatMap(([k, v]) => [h("dt", {}, k), h("dd", {}, v)])));
 }
 
 // shown displays a value, and notes if it is encoded or clipped.

@@ -72,10 +72,10 @@ export async function ask<T>(name: string, body: object, signal?: AbortSignal): 
   try {
     response = await server.fetch(name === "lesson" ? "/api/lesson" : `api/${name}`, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body), signal });
   } catch {
-    throw new Refused({ code: "Unavailable", message: "The server of this page does not answer", try: "again when it is running" });
+    throw new Refused({ code: "Unavailable", message: "The web UI server is not responding", try: "again when it is running" });
   }
   if (response.status === 401) location.reload(); // the login has ended, and the server says how to get another
-  const out = await response.json().catch(() => ({ error: { code: "Unavailable", message: `the server answered ${response.status}` } }));
+  const out = await response.json().catch(() => ({ error: { code: "Unavailable", message: `the server returned status ${response.status}` } }));
   if (!response.ok) throw new Refused(out.error);
   return out as T;
 }

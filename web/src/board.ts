@@ -61,7 +61,7 @@ export class Board {
     const { nodes, levels } = this.challenge;
     if (this.allows("choose")) {
       const choose = (level: string) => this.option(`choose ${level}`, level, { do: "choose", level }, (a) => a.actions.some((done) => done.do === "choose" && done.level === level));
-      return [h("span", {}, "Choose a level. The cheapest is first."), ...levels.map(choose)];
+      return [h("span", {}, "Choose a consistency level. The cheapest is first."), ...levels.map(choose)];
     }
     const cut = (node: string) => this.option(`cut ${node}`, `✂ Cut off ${node}`, { do: "cut", nodes: [node] }, (a) => a.cut.includes(node));
     const heal = this.button("heal", "Heal the network", () => { if (this.attempt!.cut.length > 0) this.act({ do: "heal" }); });
@@ -71,7 +71,7 @@ export class Board {
 
   private card(client: string): HTMLElement {
     const { keys, levels, w: ws } = this.challenge;
-    const key = menu("key", "Key", keys), level = menu("level", "Level of Get", levels), w = menu("w", "Nodes that confirm Put", ws, "w = ");
+    const key = menu("key", "Key", keys), level = menu("level", "Read level", levels), w = menu("w", "Write quorum", ws, "w = ");
     let shown = ""; // identifies the operation on the card
     const operate = (action: Action) => {
       shown = "";

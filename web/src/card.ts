@@ -38,7 +38,7 @@ export class Card {
     if (e.outcome === "ok" && e.do === "put") this.tell("ok", h("strong", {}, "✓ Wrote"), ...chips, ` in ${took}`);
     else if (e.outcome === "ok") this.tell("ok", h("strong", {}, "✓ Read"), ...(chips.length > 0 ? chips : [" no value"]), ` in ${took}`);
     else if (e.outcome === "unknown" && e.do === "put") this.tell("unknown", h("strong", {}, "? Unknown"), ` after ${took}. ${reason(e, state)}`, ...chips, " may still be written.");
-    else this.tell("fail", h("strong", {}, e.do === "put" ? "✕ Put refused" : "✕ Get refused"), ` after ${took}. ${reason(e, state)}`);
+    else this.tell("fail", h("strong", {}, e.do === "put" ? "✕ Put rejected" : "✕ Get rejected"), ` after ${took}. ${reason(e, state)}`);
   }
 
   private tell(outcome: string, ...content: (Node | string)[]): void {
@@ -56,15 +56,15 @@ export function offer(button: HTMLElement, value: string, palette: Palette): voi
 
 // reason explains why an operation has failed.
 function reason(e: Exchange, state: ClusterState | undefined): string {
-  if (state?.nodes.find((n) => n.id === e.node)?.down) return `${e.node} does not answer.`;
+  if (state?.nodes.find((n) => n.id === e.node)?.down) return `${e.node} is not responding.`;
   switch (e.code) {
     case "SessionUnreachable": return `${e.node} does not have a value that this client has already seen.`;
-    case "NotReplicated": return "Too few nodes confirmed the write.";
-    case "TooStale": return `${e.node} cannot prove that its value is new enough.`;
-    case "LevelUnsupported": return "This keyspace does not have this level.";
+    case "NotReplicated": return "Too few nodes acknowledged the write.";
+    case "TooStale": return `${e.node} cannot prove that its value is recent enough.`;
+    case "LevelUnsupported": return "This keyspace does not support this level.";
     case "NoSuchKeyspace": return "The keyspace does not exist.";
     case "Unavailable": case "Unknown": case "NotLeader": case "CircuitOpen":
-      return state && !reachesMajority(state, e) ? `${e.node} cannot reach a majority.` : "The other nodes did not answer in time.";
+      return state && !reachesMajority(state, e) ? `${e.node} cannot reach a majority.` : "The other nodes did not respond in time.";
     default: return `The error is ${e.code}.`;
   }
 }

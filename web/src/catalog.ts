@@ -63,7 +63,7 @@ export async function openChallenges(): Promise<void> {
   say(confirm, shown.length > 0 ? "Change the name" : "Show my challenges");
   confirm.classList.toggle("main", shown.length === 0);
   save.hidden = shown.length === 0;
-  const intro = `You control the clients and the network. A checker judges the result. ${score(shown)}`;
+  const intro = `You control the clients and the network. A checker verifies the result. ${score(shown)}`;
   say(status, all.length === 0 ? "The server offers no challenges." : shown.length > 0 ? intro : "");
   tasks.replaceChildren(...shown.map((c) => entry(`#challenges/${c.name}`, c.title, c.task, ...badge(c))));
 }

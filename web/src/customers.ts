@@ -74,7 +74,7 @@ function separate(s: State): void {
   const near = side(s, node(ada)), far = s.nodes.find((n) => n.state !== "unreachable" && !near.includes(n.id));
   if (!far || !near.includes(node(bob))) return;
   part<HTMLSelectElement>(bob, "at").value = far.id;
-  part(bob, "answer").replaceChildren(h("p", {}, `${bob.name} now uses ${far.id}, so there is one client on each side of the cut.`));
+  part(bob, "answer").replaceChildren(h("p", {}, `${bob.name} now uses ${far.id}, so there is one client on each side of the partition.`));
 }
 
 // locate says which nodes each customer's node can talk to.
@@ -125,10 +125,10 @@ async function run(c: Customer, what: Operation["do"]): Promise<void> {
 function cause(o: Operation): answer.Cause | undefined {
   const n = state?.nodes.find(({ id }) => id === o.at);
   if (!state || !n) return undefined;
-  if (n.state === "unreachable") return { why: `${o.at} does not answer.`, next: "another node" };
+  if (n.state === "unreachable") return { why: `${o.at} is not responding.`, next: "another node" };
   if (2 * side(state, o.at).length > state.nodes.length) return undefined;
-  const old = o.do === "get" && o.level !== "eventual" ? ", or the level eventual, which may return an old value" : "";
-  return { why: `${o.at} cannot reach a majority of the nodes.`, next: `a node on the larger side, or Heal all${old}` };
+  const old = o.do === "get" && o.level !== "eventual" ? ", or the level eventual, which may return a stale value" : "";
+  return { why: `${o.at} cannot reach a majority of the nodes.`, next: `a node in the majority, or Heal all${old}` };
 }
 
 const place = () => `${keyspace()}/${key()}`;

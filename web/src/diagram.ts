@@ -147,7 +147,7 @@ function drawLegend(d: Diagram, { events: { keys, histories }, arrows }: Layout,
   const someFaint = sent.some((m) => m.unawaited);
   const entries: [boolean, string, ((p: Point) => Shape)?][] = [
     [keys.length > 1 && histories.length > 0, `stripes from the top: ${keys.map((key) => keyName(key, keys)).join(", ")}`],
-    [d.marked.some((id) => d.ops.includes(id)), d.solution ? "your solution" : "wrong together", (p) => rect(around(p, { w: 13, h: 9 }), markStyle(d), 3)],
+    [d.marked.some((id) => d.ops.includes(id)), d.solution ? "your solution" : "violation", (p) => rect(around(p, { w: 13, h: 9 }), markStyle(d), 3)],
     [someFaint, "not waited for", sample("faint")],
     [sent.some((m) => m.term), "election", sample("election")],
     [sent.some((m) => m.arrived > d.until), "not there yet", ({ x, y }) => group({ class: "arrow" }, inTransit({ x: x - 11, y }, { x: x + 3, y }))],

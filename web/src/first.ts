@@ -37,9 +37,9 @@ const problem = h("p", { class: "error", role: "alert" });
 const picture = h("div", { id: "first-picture" });
 
 export const view = h("div", { id: "first", class: "view", role: "main", hidden: true },
-  h("h1", { tabindex: -1 }, "CAP: when the network is cut, a database can stay consistent or available, but not both."),
+  h("h1", { tabindex: -1 }, "CAP: in a network partition, a database can stay consistent or available, but not both."),
   h("div", { class: "bar-of-tools" }, h("div", { class: "modes", role: "radiogroup", "aria-label": "Mode" }, radio("cp", "stay consistent"), radio("ap", "stay available")), network),
-  h("p", { class: "error offline", role: "alert" }, "The server does not answer. The picture is old."),
+  h("p", { class: "error offline", role: "alert" }, "The server is not responding. This view is out of date."),
   problem, line, picture, h("div", { class: "cards" }, ...clients.map((c) => c.card.element)));
 
 function newClient(name: string, next: number): Client {
@@ -129,7 +129,7 @@ function draw(): void {
     offer(c.put, dish(c.next), palette);
     say(c.where, `uses ${c.node}`);
   }
-  say(network, isCut(state) ? "Heal the network" : "✂ Cut the network");
+  say(network, isCut(state) ? "Heal the network" : "✂ Partition the network");
   const empty = replicas().every((r) => r.values.length === 0); // then the first step is a put
   network.className = isCut(state) || empty ? "" : "main";
   clients[0].put.classList.toggle("main", empty);

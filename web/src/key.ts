@@ -7,14 +7,14 @@ import { firstKey } from "./sessions";
 interface Level { value: string; name: string; promise: string; allows?: string; lesson?: string }
 
 const levels: Level[] = [
-  { value: "eventual", name: "eventual", promise: "The node answers at once from its own copy.", allows: "The value may be old. Even the client's own write may be missing.", lesson: "read-your-writes" },
+  { value: "eventual", name: "eventual", promise: "The node responds immediately from its own replica.", allows: "The value may be stale. Even the client's own write may be missing.", lesson: "read-your-writes" },
   { value: "monotonic", name: "monotonic", promise: "A read is never older than the client's earlier reads.", allows: "The client's own last write may be missing.", lesson: "read-your-writes" },
   { value: "read-your-writes", name: "read your writes", promise: "A read includes the client's own writes.", allows: "A write of another client may appear and then disappear.", lesson: "monotonic-reads" },
-  { value: "causal", name: "causal", promise: "A read includes all that the client has written or read, and its causes.", allows: "The newest writes of other clients may be missing.", lesson: "cap" },
+  { value: "causal", name: "causal", promise: "A read includes everything that the client has written or read, and its causes.", allows: "The newest writes of other clients may be missing.", lesson: "cap" },
   { value: "bounded:2s", name: "bounded 2 s", promise: "The value is at most two seconds out of date.", allows: "Writes of the last two seconds may be missing.", lesson: "pacelc" },
-  { value: "quorum", name: "quorum", promise: "A read returns the newest value in a majority of the nodes.", allows: "While a write is in progress, one read may see it and the next one may not. With last-writer-wins, wrong clocks can let an earlier write win.", lesson: "quorum" },
+  { value: "quorum", name: "quorum", promise: "A read returns the newest value in a majority of the nodes.", allows: "While a write is in progress, one read may see it and the next one may not. With last-writer-wins, clock skew can let an earlier write win.", lesson: "quorum" },
   { value: "strong", name: "strong", promise: "Linearizable: each operation takes effect at one instant between " +
-    "its call and its answer. A read sees every finished write, and all that earlier reads have seen." },
+    "its request and response. A read sees every completed write, and everything that earlier reads have seen." },
 ];
 
 // known has every keyspace that was there, because the state omits those whose nodes do not answer.

@@ -76,7 +76,7 @@ function bars(c: Chart, longest: number): Element {
   return h("table", { class: "chart" }, head, h("tbody", {},
     ...c.levels.map((r) => h("tr", { "data-level": r.level }, rowHead(levelName(r)), ...reads(r))),
     ...c.writes.map((r) =>
-      h("tr", {}, rowHead(writeName(r)), timeCell(r, longest), h("td", { colspan: 5 }, ...failures(r, "not confirmed"))))));
+      h("tr", {}, rowHead(writeName(r)), timeCell(r, longest), h("td", { colspan: 5 }, ...failures(r, "not acknowledged"))))));
 }
 
 function timeCell(s: Series, longest: number): Element {
@@ -91,7 +91,7 @@ function anomalyCell(s: Series): Element {
   if (s.answered === 0) return h("td", {}, ...failures(s));
   const count = `${s.missed} of ${s.answered}`;
   const [style, text] = s.status === "violated" ? ["happened", `✕ ${count}`]
-    : s.status === "guaranteed and held" ? ["prevented", `✓ prevented: ${count}`] : ["unpromised", `not promised: ${count}`];
+    : s.status === "guaranteed and held" ? ["prevented", `✓ prevented: ${count}`] : ["unpromised", `not guaranteed: ${count}`];
   return h("td", { class: style }, text, ...failures(s));
 }
 
@@ -102,7 +102,7 @@ const failures = (s: Series, word = "failed") =>
 // notes returns the sentences that explain the rows of a chart.
 function notes(c: Chart): string[] {
   const bound = c.levels.find((r) => r.bound)?.bound;
-  const texts = bound ? [`bounded promises only writes older than ${bound}, but also waits for its session.`] : [];
+  const texts = bound ? [`bounded guarantees only writes older than ${bound}, but also waits for its session.`] : [];
   if (c.writes.some((r) => r.w)) {
     texts.push("quorum reads follow writes with w=majority. They can go back in time while a write is in progress.");
   }
@@ -118,7 +118,7 @@ function numbers(c: Chart): Element {
   const row = (name: string, about: string[], s: Series, missed: string) => h("tr", {}, rowHead(name),
     ...[...about, s.answered, s.failed, missed, s.timed, ...times(s)].map((text) => h("td", {}, String(text))));
   const titles = [
-    "Level", "PACELC of reads", "Session", "Answered", "Failed or unknown", "Missed",
+    "Level", "PACELC of reads", "Session", "Served", "Failed or unknown", "Missed",
     "Timed", "Median", "Slowest", "Median at the leader",
   ];
   return h("table", {}, h("thead", {}, h("tr", {}, ...titles.map(columnHead))), h("tbody", {},

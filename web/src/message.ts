@@ -14,7 +14,7 @@ export function nameOf(m: Message, op?: Op): string {
 
 // describeMessage returns a message as a sentence. It says that the message is lost only if that is known at a time.
 export function describeMessage(m: Message, op: Op | undefined, time: number): string {
-  const name = m.reply ? `answer to ${m.kind}: ${nameOf(m, op)}` : nameOf(m, op);
+  const name = m.reply ? `response to ${m.kind}: ${nameOf(m, op)}` : nameOf(m, op);
   const notes = [m.term && `term ${m.term}`, m.lost && m.arrived <= time && "lost", m.unawaited && "not waited for"];
   return [`${m.from} to ${m.to}: ${name}`, ...notes.filter(Boolean)].join(", ");
 }

@@ -60,7 +60,7 @@ const options = (op: Op) => (op.w ? `w=${op.w}` : op.do === "get" || op.do === "
 
 function answerText(op: Op, status: Status): string {
   if (status === "ok") return op.do === "get" ? "empty" : "ok";
-  return { refused: "refused", unknown: "outcome unknown", waiting: "waiting…" }[status];
+  return { refused: "rejected", unknown: "outcome unknown", waiting: "waiting…" }[status];
 }
 
 // cost returns the duration of an operation that has ended, and the number of round trips if it has succeeded.

@@ -30,7 +30,7 @@ function theme(): void {
 // availability says where a keyspace is available, and names its leader or counts its differences.
 function availability(k: Keyspace, nodes: number): string {
   const places = k.groups.map((g) => (g.serving.length === nodes ? "available on all nodes" : g.serving.length === 0 ? "not available" : `available on ${g.serving.join(", ")}`));
-  const facts = new Set(places).size === 1 ? [places[0]] : k.groups.slice(0, 4).map((g, i) => `shard ${g.shard} ${places[i]}`);
+  const facts = new Set(places).size === 1 ? [places[0]] : k.groups.slice(0, 4).map((g, i) => `group ${g.shard} ${places[i]}`);
   const atLeast = k.partly ? "at least " : "";
   if (k.groups.length === 1 && k.groups[0]!.leader) facts.push(`leader ${k.groups[0]!.leader}`);
   if (k.differ > 0) facts.push(`replicas differ in ${atLeast}${k.differ} ${k.differ === 1 ? "key" : "keys"}`);
@@ -64,7 +64,7 @@ function wrote(o: Began, e: Ended): void {
 
 function result(o: Began, e: Ended): string {
   if (e.outcome !== "ok") return `${e.outcome === "fail" ? "failed" : "outcome unknown"} (${e.code})`;
-  return `${o.do === "get" ? e.values?.join(" and ") ?? "no value" : "ok"}${e.node === o.at ? "" : `, answered by ${e.node}`}`;
+  return `${o.do === "get" ? e.values?.join(" and ") ?? "no value" : "ok"}${e.node === o.at ? "" : `, served by ${e.node}`}`;
 }
 
 // choose shows what the replicas hold of the chosen key.
@@ -105,7 +105,7 @@ const listener: Listener = {
     if (anew) at("log").replaceChildren();
   },
   lost: () => {
-    say(at("line"), played ? "The cluster of this lesson has stopped. Reload the page." : "The server does not answer, so this page is out of date. Trying again…");
+    say(at("line"), played ? "The cluster of this lesson has stopped. Reload the page." : "The server is not responding, so this page is out of date. Trying again…");
     document.body.dataset.live = "no";
   },
   keysOnly: () => {

@@ -40,7 +40,7 @@ export function showSummary(lesson: Lesson, choices: Choices): void {
     ...notes(lesson.failures),
     h("p", { id: "remember" }, ...(lesson.remember ? [h("strong", {}, "Remember: "), lesson.remember] : ["This is the end of the lesson."])),
     ...(lesson.sources ?? []).map(source),
-    ...(answered.length > 0 ? [h("p", { id: "score" }, `Your right answers: ${right.length} of ${answered.length}.`)] : []),
+    ...(answered.length > 0 ? [h("p", { id: "score" }, `Correct answers: ${right.length} of ${answered.length}.`)] : []),
     ...(lesson.next ? [h("p", {}, "Next lesson: ", h("a", { id: "next-lesson", href: lesson.next.href }, lesson.next.text))] : []),
   ]);
 }

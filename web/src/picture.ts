@@ -205,7 +205,7 @@ function drawLegendEntry({ sign, label: text, x, y }: LegendEntry): Shape[] {
 // describe returns the content of the picture for a screen reader.
 function describe(p: Picture): string {
   const parts = sides(p.state);
-  const partition = parts.length < 2 ? [] : [`The network is cut into ${parts.length} sides`, ...parts.map((side) => {
+  const partition = parts.length < 2 ? [] : [`The network is partitioned into ${parts.length} sides`, ...parts.map((side) => {
     const { title, abilities } = caption(p.state, side, p.keys);
     return `${side.join(", ")}: ${[title, ...(p.hideAbilities ? [] : abilities)].join(", ")}`;
   })];

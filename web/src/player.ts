@@ -200,7 +200,7 @@ function open(anew: boolean): void {
       votes = v;
       tally.show(v.ask === current()?.question?.ask ? v : undefined);
     },
-    ended: () => report(new Error("The server has closed this lesson. Choose “Begin again”.")),
+    ended: () => report(new Error("The server has closed this lesson. Choose “Start again”.")),
   }).catch(report);
 }
 

@@ -32,9 +32,9 @@ export function turn(t: Turn): Promise<void> {
 // post sends a command. It throws an error with a sentence for the user if that fails.
 async function post(path: string, body: object): Promise<void> {
   const response = await fetch(path, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) }).catch(() => {
-    throw new Error("The server does not answer. Is kvctl demo still running?");
+    throw new Error("The server is not responding. Is kvctl demo still running?");
   });
   if (response.ok) return;
   const failure = await response.json().then((out) => out.error, () => ({ message: `status ${response.status}` }));
-  throw new Error(`This did not work: ${failure.message}.${failure.try ? ` Try: ${failure.try}.` : ""}`);
+  throw new Error(`The request failed: ${failure.message}.${failure.try ? ` Try: ${failure.try}.` : ""}`);
 }

@@ -62,7 +62,7 @@ function draw(view: KeyView): void {
   const body = at("replicas");
   each(body, view.replicas, (r) => r.node, (r) => h("tr", {}, h("th", { scope: "row" }, r.node), h("td"), h("td")), (el, r) => {
     const held = r.siblings && r.siblings.length > r.values.length ? r.siblings : r.values;
-    el.children[1]!.replaceChildren(...(!r.answers ? [h("em", { title: r.why ?? "" }, "does not answer")] : held.length === 0 ? [h("em", {}, "no value")] : held.map((v) => h("div", {}, shown(v)))));
+    el.children[1]!.replaceChildren(...(!r.answers ? [h("em", { title: r.why ?? "" }, "not responding")] : held.length === 0 ? [h("em", {}, "no value")] : held.map((v) => h("div", {}, shown(v)))));
     say(el.children[2]!, version(r));
   });
   for (const el of Array.from(body.children)) if (!el.hasAttribute("data-key")) el.remove();

@@ -73,7 +73,7 @@ function start(challenge: Challenge, actions: Action[]): void {
   view.dataset.challenge = challenge.name;
   place.replaceChildren(v.board.element);
   diagram.hidden = true;
-  request(v, actions.length > 0 ? "Repeating your actions…" : "Starting the nodes…", () => replay(v, actions));
+  request(v, actions.length > 0 ? "Replaying your actions…" : "Starting the nodes…", () => replay(v, actions));
 }
 
 // request shows text while work runs, and then the attempt.
@@ -116,7 +116,7 @@ function doing(a: Action): string {
     case "put": return `${a.client} is writing…`;
     case "get": return `${a.client} is reading…`;
     case "move": return `${a.client} is moving to ${a.node}…`;
-    case "cut": return "Cutting the network…";
+    case "cut": return "Partitioning the network…";
     case "heal": return "Healing the network…";
     case "choose": return `Playing the story at ${a.level}…`;
   }

@@ -68,10 +68,10 @@ function select(node: string): void {
 
 // explain says how to use this section, and which controls are missing here.
 function explain(s: State): void {
-  const view = s.from ? `This is the view of ${s.from}. It cannot tell a stopped node from a node behind a cut.` : "Each node shows its value of the chosen key.";
+  const view = s.from ? `This is the view of ${s.from}. It cannot tell a stopped node from a partitioned one.` : "Each node shows its value of the chosen key.";
   say(at("topology-hint"), cannot("links") ? view : `${view} Click nodes to select them.${s.from ? ` Only the links of ${s.from} are changed.` : ""}`);
   say(at("typed"), s.from ? "You can type this command in a terminal that has access to this cluster." : "You can type this command at the prompt of kvctl demo.");
-  say(at("cannot"), grouped(Object.entries(s.cannot ?? {})).map(([what, reason]) => `This page does not offer ${what}: ${reason}.`).join(" "));
+  say(at("cannot"), grouped(Object.entries(s.cannot ?? {})).map(([what, reason]) => `This web UI does not support ${what}: ${reason}.`).join(" "));
 }
 
 // grouped joins the names that have the same reason.
@@ -80,7 +80,7 @@ function grouped(pairs: [name: string, reason: string][]): [names: string, reaso
 }
 
 // groups returns the groups of all keyspaces, with names for display.
-const groups = (s: State) => s.keyspaces.flatMap((k) => k.groups.map((g) => ({ ...g, name: k.groups.length > 1 ? `${k.name} shard ${g.shard}` : k.name })));
+const groups = (s: State) => s.keyspaces.flatMap((k) => k.groups.map((g) => ({ ...g, name: k.groups.length > 1 ? `${k.name} group ${g.shard}` : k.name })));
 
 // replicas shows the role, term, and revision or version vector of each replica.
 function replicas(s: State): void {

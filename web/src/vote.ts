@@ -20,7 +20,7 @@ async function attempt(f: () => Promise<void>): Promise<void> {
     if (!response.ok) throw new Error((await response.json()).error.message);
     draw(await response.json());
   } catch (e) {
-    say(at("state"), e instanceof TypeError ? "The teacher's computer does not answer. Trying again…" : (e as Error).message);
+    say(at("state"), e instanceof TypeError ? "The teacher's computer is not responding. Trying again…" : (e as Error).message);
   }
 }
 
@@ -40,8 +40,8 @@ function draw(q: Question): void {
 function state(q: Question): string {
   if (!q.id) return "";
   if (q.answer) return `${verdict(q.answer, q.choices[q.own - 1])} ${solution(q.answer)}`.trim();
-  if (!q.open) return "The vote has ended.";
-  if (q.own) return "You have voted. You can change your vote until the teacher ends the vote.";
+  if (!q.open) return "Voting is closed.";
+  if (q.own) return "You have voted. You can change your vote until the teacher closes voting.";
   return q.round > 1 ? "This is the second vote. Choose an answer again." : "Choose an answer.";
 }
 

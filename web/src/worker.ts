@@ -26,7 +26,7 @@ async function run(): Promise<void> {
   const program = new Response(unpacked.readable, { headers: { "Content-Type": "application/wasm" } });
   const { instance } = await WebAssembly.instantiateStreaming(program, go.importObject);
   await go.run(instance);
-  throw new Error("the program has ended");
+  throw new Error("the program exited");
 }
 
 const fail = (e: unknown) => postMessage({ failed: String(e) });

@@ -69,7 +69,7 @@ func (p *Page) reportNode(n, was nodeState) {
 			text += ": " + n.Reasons[0]
 		}
 		if gone {
-			text = n.ID + " does not answer"
+			text = n.ID + " is not responding"
 		}
 		p.log(logEntry{Kind: "node", Node: n.ID, Text: text, Began: gone, Ended: !gone})
 	}
@@ -92,7 +92,7 @@ func (p *Page) reportLeaders(k, was keyspaceState) {
 		}
 		name := k.Name
 		if len(k.Groups) > 1 {
-			name = fmt.Sprintf("shard %d of %s", g.Shard, k.Name)
+			name = fmt.Sprintf("group %d of %s", g.Shard, k.Name)
 		}
 		if g.Leader == "" {
 			p.log(logEntry{Kind: "leader", Text: name + " has no leader"})

@@ -71,7 +71,7 @@ type vote struct {
 func NewClassroom(url string) (*Classroom, error) {
 	code, err := qr.Encode(url, qr.M)
 	if err != nil {
-		return nil, &store.Error{Code: store.Invalid, Msg: "the address of the classroom has no QR code", Cause: err, Try: "a shorter address"}
+		return nil, &store.Error{Code: store.Invalid, Msg: "cannot encode the classroom address as a QR code", Cause: err, Try: "a shorter address"}
 	}
 	link := classroomLink{URL: url, QR: squares(code), Size: code.Size}
 	return &Classroom{link: link, ballot: ballot{Choices: []string{}}, votes: make(map[string]vote)}, nil
@@ -107,7 +107,7 @@ func (c *Classroom) Handler() http.Handler {
 func (c *Classroom) limit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !c.rate.allow(hostOf(r), time.Now()) {
-			writeError(w, http.StatusTooManyRequests, &store.Error{Code: store.Overloaded, Msg: fmt.Sprintf("more than %d requests a second come from this address", maxHostRate), Try: "again in a moment"})
+			writeError(w, http.StatusTooManyRequests, &store.Error{Code: store.Overloaded, Msg: fmt.Sprintf("this address exceeds the rate limit of %d requests per second", maxHostRate), Try: "again in a moment"})
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -158,13 +158,13 @@ func (c *Classroom) vote(w http.ResponseWriter, r *http.Request) {
 func (c *Classroom) count(r *http.Request, in voteRequest) error {
 	cookie, err := r.Cookie(cookieName(r))
 	if err != nil || len(cookie.Value) != len(rand.Text()) {
-		return &store.Error{Code: store.Unauthenticated, Msg: "the browser has not opened the page", Try: "the page again, with cookies allowed"}
+		return &store.Error{Code: store.Unauthenticated, Msg: "the browser sent no voting cookie", Try: "the page again, with cookies allowed"}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch _, again := c.votes[cookie.Value]; {
 	case !c.ballot.Open || in.ID != c.ballot.ID:
-		return &store.Error{Code: store.Invalid, Msg: "the vote on this question has ended", Try: "the next question"}
+		return &store.Error{Code: store.Invalid, Msg: "voting on this question is closed", Try: "the next question"}
 	case in.Choice < 1 || in.Choice > len(c.ballot.Choices):
 		return &store.Error{Code: store.Invalid, Msg: "the question has no such choice", Try: "one that the page shows"}
 	case !again && (len(c.votes) >= maxVotes || c.votesOf(hostOf(r)) >= maxVotesOfHost):

@@ -69,7 +69,7 @@ func (c *Classroom) Command(ask, command string) error {
 	defer c.mu.Unlock()
 	switch {
 	case c.ballot.ID == 0 || c.ballot.Ask != ask:
-		return &store.Error{Code: store.Invalid, Msg: "the students do not vote on this question"}
+		return &store.Error{Code: store.Invalid, Msg: "this question is not open for voting"}
 	case command == ShowVotes:
 		c.ballot.Open, c.shown = false, true // students who see the tally must not change it
 		c.showVotes()

@@ -44,7 +44,7 @@ func (p *Page) changeLinks(r *http.Request, in linksRequest) (any, error) {
 	_, faults := p.queryNodes(ctx, nodes)
 	now, known := p.rulesOf(nodes, faults)
 	if !known {
-		return nil, &store.Error{Code: store.Unavailable, Msg: "no node answers, so the links cannot be changed", Try: "again in a moment"}
+		return nil, &store.Error{Code: store.Unavailable, Msg: "no node is responding, so the links cannot be changed", Try: "again in a moment"}
 	}
 	rules, err := in.apply(now, nodes)
 	if err != nil {
@@ -129,7 +129,7 @@ func (in linksRequest) apply(now []link.Rule, nodes []string) ([]link.Rule, erro
 		}
 		return link.WithoutLinks(now, in.What, nodes)
 	}
-	return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("do is %.40q", in.Do), Try: "partition, isolate, cut, delay, drop or heal"}
+	return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("unknown action %.40q in the field do", in.Do), Try: "partition, isolate, cut, delay, drop or heal"}
 }
 
 func noNode(name string, nodes []string) error {
@@ -169,13 +169,13 @@ func (p *Page) turnNode(ctx context.Context, in nodeRequest) error {
 		return p.skew(ctx, in)
 	}
 	if p.cfg.Breaker == nil {
-		return &store.Error{Code: store.Unsupported, Msg: "this page cannot stop or start nodes", Try: "kvctl node " + in.Do + " " + in.Node}
+		return &store.Error{Code: store.Unsupported, Msg: "this web UI cannot stop or start nodes", Try: "kvctl node " + in.Do + " " + in.Node}
 	}
 	do := map[string]func(context.Context, string) error{
 		"kill": p.cfg.Breaker.Kill, "restart": p.cfg.Breaker.Restart, "pause": p.cfg.Breaker.Pause, "resume": p.cfg.Breaker.Resume,
 	}[in.Do]
 	if do == nil {
-		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("do is %.40q", in.Do), Try: "kill, restart, pause, resume or skew"}
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("unknown action %.40q in the field do", in.Do), Try: "kill, restart, pause, resume or skew"}
 	}
 	return do(ctx, in.Node)
 }
@@ -196,7 +196,7 @@ func (p *Page) skew(ctx context.Context, in nodeRequest) error {
 // checkOffered returns an Unsupported error if the page does not offer the command.
 func (p *Page) checkOffered(command string) error {
 	if why, refused := p.cfg.Cannot[command]; refused {
-		return &store.Error{Code: store.Unsupported, Msg: "this page cannot do that: " + why, Try: "kvctl, which reaches all nodes"}
+		return &store.Error{Code: store.Unsupported, Msg: "this web UI does not support that action: " + why, Try: "kvctl, which reaches all nodes"}
 	}
 	return nil
 }

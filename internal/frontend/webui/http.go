@@ -70,7 +70,7 @@ func (p *Page) consoleRoutes() *http.ServeMux {
 }
 
 func denyConsole(w http.ResponseWriter, _ *http.Request) {
-	writeError(w, http.StatusForbidden, &store.Error{Code: store.Denied, Msg: "the console needs the rights read and admin to everything", Try: "the browser of keys"})
+	writeError(w, http.StatusForbidden, &store.Error{Code: store.Denied, Msg: "the console requires read and admin permissions on all keyspaces", Try: "the key browser"})
 }
 
 // greetWithoutConsole answers with an event stream whose only event says that the user has no console.
@@ -89,7 +89,7 @@ func greetWithoutConsole(w http.ResponseWriter, _ *http.Request) {
 func guard(logins bool, hosts gateway.Hosts, next http.Handler) http.Handler {
 	crossing := http.NewCrossOriginProtection()
 	crossing.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		writeError(w, http.StatusForbidden, &store.Error{Code: store.Denied, Msg: "the request comes from another site's page", Try: "the page that this address serves"})
+		writeError(w, http.StatusForbidden, &store.Error{Code: store.Denied, Msg: "cross-origin requests are not allowed", Try: "the web UI at this address"})
 	}))
 	inner := crossing.Handler(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -138,7 +138,7 @@ func post[In any](p *Page, mux *http.ServeMux, name string, do func(*http.Reques
 // returns a store.Error with the code TooLarge or Invalid.
 func decodeRequest(w http.ResponseWriter, r *http.Request, in any) error {
 	if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != "application/json" {
-		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the content type is %.80q", r.Header.Get("Content-Type")), Try: "application/json"}
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("unsupported content type %.80q", r.Header.Get("Content-Type")), Try: "application/json"}
 	}
 	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody))
 	d.DisallowUnknownFields()
@@ -151,7 +151,7 @@ func decodeRequest(w http.ResponseWriter, r *http.Request, in any) error {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the request cannot be read: %.200s", err.Error()), Try: "one JSON object"}
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return &store.Error{Code: store.Invalid, Msg: "the request has more text behind its JSON object", Try: "one JSON object"}
+		return &store.Error{Code: store.Invalid, Msg: "the request has trailing data after its JSON object", Try: "one JSON object"}
 	}
 	return nil
 }
@@ -216,7 +216,7 @@ const (
 // loses the console or the broker closes.
 func (p *Page) stream(w http.ResponseWriter, r *http.Request) {
 	if !p.broker.subscribe() {
-		writeError(w, http.StatusServiceUnavailable, &store.Error{Code: store.Overloaded, Msg: fmt.Sprintf("the page is open in %d tabs, which is the limit", maxStreams), Try: "again after closing one of them"})
+		writeError(w, http.StatusServiceUnavailable, &store.Error{Code: store.Overloaded, Msg: fmt.Sprintf("the web UI is open in %d tabs, which is the limit", maxStreams), Try: "again after closing one of them"})
 		return
 	}
 	defer p.broker.unsubscribe()

@@ -135,7 +135,7 @@ func dropUnjudgeable(h *history.History, unclear map[keyRef]string) (why []strin
 		seen, _ := op.Seen()
 		for _, v := range seen {
 			if op.Kind == history.Get && !writers[at][v] {
-				unclear[at] = fmt.Sprintf("the value %q was not written from this page", shorten(v))
+				unclear[at] = fmt.Sprintf("the value %q was not written through the web UI", shorten(v))
 			}
 		}
 	}
@@ -221,7 +221,7 @@ func findSuspects(h *history.History, results []CheckerResult) (keys []suspect) 
 func (p *Page) exclusionReason(ctx context.Context, key suspect) string {
 	k, err := p.keyspace(ctx, key.keyspace)
 	if err != nil {
-		return "its keyspace does not answer, so writes of other clients are unknown"
+		return "its keyspace is unavailable, so writes of other clients are unknown"
 	}
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
@@ -241,7 +241,7 @@ func (p *Page) exclusionReason(ctx context.Context, key suspect) string {
 		}
 	}
 	if !read {
-		return "no replica answers, so writes of other clients are unknown"
+		return "no replica is responding, so writes of other clients are unknown"
 	}
 	return ""
 }

@@ -42,7 +42,7 @@ func TestWhatCannotBeJudgedIsNamed(t *testing.T) {
 	opLog.did("a", history.Get, "good", "v", 4, 0)
 	v := lately(opLog)
 	said := strings.Join(v.Not, "\n")
-	for _, want := range []string{`orders/twice: the value "v" was written twice`, `orders/foreign: the value "of somebody" was not written from this page`} {
+	for _, want := range []string{`orders/twice: the value "v" was written twice`, `orders/foreign: the value "of somebody" was not written through the web UI`} {
 		if !strings.Contains(said, want) {
 			t.Errorf("it does not say %s: %s", want, said)
 		}

@@ -40,7 +40,7 @@ var errKeyChanged = &store.Error{Code: store.Conflict, Msg: "the key has changed
 // a result and not an error. The checkers take the write for that of another client.
 func (p *Page) editKey(r *http.Request, in editRequest) (any, error) {
 	if !slices.Contains([]string{"put", "delete", "increment"}, in.Do) {
-		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("do is %.40q", in.Do), Try: "put, delete or increment"}
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("unknown action %.40q in the field do", in.Do), Try: "put, delete or increment"}
 	}
 	if err := cmp.Or(store.CheckKey(in.Key), store.CheckValue(in.Value)); err != nil {
 		return nil, err
@@ -55,7 +55,7 @@ func (p *Page) editKey(r *http.Request, in editRequest) (any, error) {
 		return nil, err
 	}
 	if in.Field != "" && !k.Policy.Fields() || in.Do == "increment" && k.Policy != store.Counter {
-		return nil, &store.Error{Code: store.Unsupported, Keyspace: k.Name, Msg: "the page edits fields only of sets and maps, and increments only counters", Try: "a put of the whole value"}
+		return nil, &store.Error{Code: store.Unsupported, Keyspace: k.Name, Msg: "the web UI edits fields only of sets and maps, and increments only counters", Try: "a put of the whole value"}
 	}
 	if in.Do == "put" && k.Policy.Fields() {
 		if err := store.CheckField(in.Field); err != nil {
@@ -85,7 +85,7 @@ func (in editRequest) apply(ctx context.Context, c *client.Client, ks shard.Keys
 	if in.Do == "increment" { // it overwrites nothing, so the version does not matter
 		amount, err := strconv.ParseInt(string(in.Value), 10, 64)
 		if err != nil {
-			return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the amount %.40q is not a whole number of 64 bits", in.Value), Try: "1, or -1"}
+			return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the amount %.40q is not a 64-bit integer", in.Value), Try: "1, or -1"}
 		}
 		_, _, err = k.Increment(ctx, in.Key, amount, session)
 		return err

@@ -49,14 +49,14 @@ type lessonRequest struct {
 
 func (p *Page) openLesson(r *http.Request, in lessonRequest) (any, error) {
 	if p.cfg.Lessons == nil {
-		return nil, &store.Error{Code: store.Unsupported, Msg: "this page has no lessons", Try: "kvctl demo, or kvctl lab run " + in.Name}
+		return nil, &store.Error{Code: store.Unsupported, Msg: "this web UI has no lessons", Try: "kvctl demo, or kvctl lab run " + in.Name}
 	}
 	return struct{}{}, p.cfg.Lessons.Open(r.Context(), in.Name, in.Anew)
 }
 
 func (p *Page) turn(r *http.Request, in Turn) (any, error) {
 	if p.cfg.Turn == nil {
-		return nil, &store.Error{Code: store.Unsupported, Msg: "no lesson is played on this cluster", Try: "one of the list"}
+		return nil, &store.Error{Code: store.Unsupported, Msg: "no lesson is running on this cluster", Try: "a lesson from the list"}
 	}
 	return struct{}{}, p.cfg.Turn(in)
 }

@@ -64,7 +64,7 @@ func (p *Page) startLoad(r *http.Request, in loadRequest) (any, error) {
 		return nil, &store.Error{Code: store.Unsupported, Msg: "this test writes plain values, but " + k.Name + " holds " + k.Policy.String() + "s", Try: "a cp keyspace, or one with --conflict lww or siblings"}
 	}
 	if in.Measure && p.cfg.Judge == nil {
-		return nil, &store.Error{Code: store.Unsupported, Msg: "this page cannot measure, because it has no checkers", Try: "the page of kvctl demo"}
+		return nil, &store.Error{Code: store.Unsupported, Msg: "this web UI cannot measure, because it has no checkers", Try: "the web UI of kvctl demo"}
 	}
 	if len(in.Levels) == 0 {
 		in.Levels = levelsOf(k.Mode, in.Measure)
@@ -83,7 +83,7 @@ func (p *Page) startLoad(r *http.Request, in loadRequest) (any, error) {
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	case <-time.After(defaultTimeout / 4):
-		return nil, &store.Error{Code: store.Overloaded, Msg: "a measurement or test traffic is already running", Try: "again when it has ended"}
+		return nil, &store.Error{Code: store.Overloaded, Msg: "a measurement or test traffic is already running", Try: "again when it has finished"}
 	}
 }
 

@@ -165,7 +165,7 @@ func (l *Logins) user(r *http.Request) (string, Rights, error) {
 	if l == nil {
 		return "", AllRights(), nil
 	}
-	none := &store.Error{Code: store.Unauthenticated, Msg: "the browser has not opened a link to this page"}
+	none := &store.Error{Code: store.Unauthenticated, Msg: "authentication required: open a login link"}
 	cookie, err := r.Cookie(cookieName(r))
 	if err != nil {
 		return "", Rights{}, none

@@ -101,7 +101,7 @@ func (p *Page) operate(r *http.Request, in opRequest) (any, error) {
 		return nil, noNode(in.At, p.cfg.Cluster.Nodes())
 	}
 	if !p.opLog.lockSession(in.Client) {
-		return nil, &store.Error{Code: store.Overloaded, Msg: in.Client + " has an operation in progress, and a session does one at a time", Try: "again when it has ended, or as another client"}
+		return nil, &store.Error{Code: store.Overloaded, Msg: in.Client + " has an operation in progress, and a session does one at a time", Try: "again when it has finished, or as another client"}
 	}
 	defer p.opLog.unlockSession(in.Client)
 	o, err := p.prepare(r.Context(), in)
@@ -141,7 +141,7 @@ func (p *Page) prepare(ctx context.Context, in opRequest) (o *op, err error) {
 		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("timeout_ms is %g, it must be above 0 and at most %d", in.Timeout, maxTimeout.Milliseconds()), Try: "2000"}
 	}
 	if in.Do != "get" && in.Do != "put" && in.Do != "delete" {
-		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("do is %.40q", in.Do), Try: "get, put or delete"}
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("unknown action %.40q in the field do", in.Do), Try: "get, put or delete"}
 	}
 	if err := cmp.Or(store.CheckKey(in.Key), store.CheckValue([]byte(in.Value))); err != nil {
 		return nil, err
@@ -156,7 +156,7 @@ func (p *Page) prepare(ctx context.Context, in opRequest) (o *op, err error) {
 		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the context %.40q is not valid", in.Context), Try: "the context of a read"}
 	}
 	if _, known := p.opLog.coversOf(in.Context); in.Context != "" && !known {
-		return nil, &store.Error{Code: store.Invalid, Msg: "the context belongs to a read that this page does not know", Try: "read the key again"}
+		return nil, &store.Error{Code: store.Invalid, Msg: "the context belongs to a read that is unknown to the web UI", Try: "read the key again"}
 	}
 	if o.at, err = p.clients.at(ctx, in.At); err != nil {
 		return nil, err

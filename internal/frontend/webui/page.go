@@ -189,7 +189,7 @@ func (c *clients) at(ctx context.Context, node string) (*client.Client, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
-		return nil, &store.Error{Code: store.Unavailable, Msg: "the page is closing"}
+		return nil, &store.Error{Code: store.Unavailable, Msg: "the web UI is shutting down"}
 	}
 	if opened := c.open[node]; opened != nil {
 		return opened, nil

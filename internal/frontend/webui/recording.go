@@ -210,7 +210,7 @@ func escapeSettings(s string) string { return strings.ReplaceAll(s, "${", "$ {")
 func checkPlayable(nodes []string) error {
 	for i, name := range nodes {
 		if name != "n"+strconv.Itoa(i+1) || i >= 7 {
-			return &store.Error{Code: store.Unsupported, Msg: "an experiment has nodes n1 to n7, and this cluster has " + name, Try: "the same on the page of kvctl demo"}
+			return &store.Error{Code: store.Unsupported, Msg: "an experiment has nodes n1 to n7, and this cluster has " + name, Try: "recording in the web UI of kvctl demo"}
 		}
 	}
 	return nil
@@ -229,15 +229,15 @@ func (r *recording) experiment(nodes []string) (string, error) {
 	}
 	var out strings.Builder
 	writeLine := func(format string, args ...any) { fmt.Fprintf(&out, format+"\n", args...) }
-	writeLine("# What was done by hand on the page of a cluster, and what came back. Play it again:")
+	writeLine("# Actions and results recorded in the web UI. To replay them:")
 	writeLine("#   kvctl lab run FILE")
 	writeLine("version: 1.0.0")
 	writeLine("title: %s", yamlQuoted("Done by hand, "+r.ended.Format("2006-01-02 15:04")))
-	writeLine("description: %s", yamlQuoted("Recorded on the page of a cluster. Each answer has to come out as it did."+r.omissions()))
+	writeLine("description: %s", yamlQuoted("Recorded in the web UI. Each operation must return the recorded result."+r.omissions()))
 	writeLine("tags: [recorded]")
 	writeLine("cluster: %s", yamlFlow(yamlMap{{"nodes", len(nodes)}, {"keyspaces", r.keyspaces()}}))
 	writeLine("steady-state-hypothesis:")
-	writeLine("  title: everybody serves")
+	writeLine("  title: all nodes are ready")
 	writeLine("  probes:")
 	writeLine("    - {type: probe, name: all nodes ready, provider: {type: kv, func: ready}, tolerance: true}")
 	writeLine("runtime: {hypothesis: {strategy: before-method-only}}")
@@ -261,7 +261,7 @@ func (r *recording) omissions() string {
 		text += " Neither are stopped nodes, which " + r.began.From + " cannot tell from partitioned ones."
 	}
 	if len(r.steps) == maxRecorded {
-		text += fmt.Sprintf(" The recording ended at its limit of %d steps.", maxRecorded)
+		text += fmt.Sprintf(" The recording stopped at its limit of %d steps.", maxRecorded)
 	}
 	return text
 }
@@ -316,7 +316,7 @@ func (s *state) problem() string {
 	for _, n := range s.Nodes {
 		switch {
 		case n.State == "unreachable":
-			return n.ID + " does not answer"
+			return n.ID + " is not responding"
 		case n.SkewMS != 0:
 			return "the clock of " + n.ID + " is wrong"
 		}

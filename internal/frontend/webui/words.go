@@ -19,13 +19,13 @@ const maxSentences = 5
 // share, in one sentence each.
 func describeLinks(rules []link.Rule, nodes []string) string {
 	if len(rules) == 0 {
-		return "All links work."
+		return "All links are healthy."
 	}
 	var sentences []string
 	rest := slices.Clone(rules)
 	cuts := slices.DeleteFunc(slices.Clone(rules), func(r link.Rule) bool { return !isCut(r) })
 	if sides := link.DescribeRules(cuts, nodes); strings.Contains(sides, " | ") {
-		sentences = append(sentences, "The network is cut: "+strings.ReplaceAll(sides, ",", ", ")+".")
+		sentences = append(sentences, "Network partition: "+strings.ReplaceAll(sides, ",", ", ")+".")
 		rest = slices.DeleteFunc(rest, isCut)
 	}
 	for len(rest) > 0 {

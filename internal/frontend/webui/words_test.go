@@ -19,9 +19,9 @@ func TestLinksAreDescribedInSentences(t *testing.T) {
 	}
 	cut, slow := link.Rule{Action: link.Hole}, link.Rule{Delay: 80 * time.Millisecond}
 	for want, rules := range map[string][]link.Rule{
-		"All links work.":                    nil,
-		"The link between n1 and n2 is cut.": on("n1<->n2", cut),
-		"The network is cut: n1 | n2, n3. Every link has a delay of 80 ms.":              append(on("*", slow), link.Isolate("n1", nodes)...),
+		"All links are healthy.":                                                         nil,
+		"The link between n1 and n2 is cut.":                                             on("n1<->n2", cut),
+		"Network partition: n1 | n2, n3. Every link has a delay of 80 ms.":               append(on("*", slow), link.Isolate("n1", nodes)...),
 		"The link from n1 to n2 is cut. The link from n2 to n1 loses 5% of its packets.": append(on("n1->n2", cut), on("n2->n1", link.Rule{Loss: 0.05})...),
 		"The link from n1 to any node is slow (takes 9 bytes a second).":                 {{From: "n1", To: link.Any, Bandwidth: 9}},
 	} {

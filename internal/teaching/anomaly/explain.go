@@ -12,7 +12,7 @@ import (
 
 // wording has the titles of the findings of each model, and the sentence if nothing is wrong.
 var wording = map[Model]struct{ violated, satisfied, sentence string }{
-	Linearizable:   {"Not linearizable", "Linearizable", "A single copy of the data could have given the same answers."},
+	Linearizable:   {"Not linearizable", "Linearizable", "A single copy of the data could have given the same responses."},
 	Sequential:     {"Not sequentially consistent", "Sequentially consistent", "One order of all operations explains what every client saw."},
 	Causal:         {"Not causally consistent", "Causally consistent", "No client saw an effect without its cause."},
 	ReadYourWrites: {"Read-your-writes is violated", "Read-your-writes holds", "No client got a value older than its own write."},
@@ -23,7 +23,7 @@ var wording = map[Model]struct{ violated, satisfied, sentence string }{
 func satisfied(model Model, ops []history.Op) Finding {
 	f := Finding{Model: model, Title: wording[model].satisfied, Sentence: wording[model].sentence, Ops: []int64{}}
 	if !slices.ContainsFunc(ops, func(op history.Op) bool { return isRead(op) || op.Kind == history.CAS }) {
-		f.Sentence = "No read has returned an answer, so no answer is wrong."
+		f.Sentence = "No read has succeeded, so there is nothing to check."
 	}
 	return f
 }
@@ -69,7 +69,7 @@ func explain(model Model, proof, all []history.Op) Finding {
 		}
 		return violation(model, narrate(chain[:len(chain)-1])+", but then "+reader+"got "+resultFor(last)+".", chain...)
 	}
-	return violation(model, "These answers do not fit together: "+narrate(proof)+".", proof...)
+	return violation(model, "These responses are inconsistent: "+narrate(proof)+".", proof...)
 }
 
 func explainSingle(model Model, op history.Op) string {

@@ -30,7 +30,7 @@ var answerKeys = map[string][]string{
 	"split-brain": {
 		"unknown: Ada cas → unknown",
 		"free: Carol get → free",
-		"it is refused: Ada cas → fail",
+		"it is rejected: Ada cas → fail",
 	},
 	"read-your-writes": {
 		"cat: Ada put → ok; Ada get → cat",

@@ -1,11 +1,11 @@
 version: 1.0.0
 title: "CAP: consistency or availability"
 description: >-
-  A network partition cuts one node off. That node can answer with an old value, or it can refuse to
-  answer. You see both choices.
+  A network partition cuts one node off. That node can return a stale value, or it can reject the
+  request. You see both choices.
 tags: [cap, partition, linearizable]
 remember: >-
-  During a partition, a store can answer on every node (AP), or behave like a single copy (CP). It cannot
+  During a partition, a store can respond at every node (AP), or behave like a single copy (CP). It cannot
   do both, and many stores do neither.
 reach: Ada reaches only n1, and Bob only n3. No fault separates a client from its node.
 sources:
@@ -34,7 +34,7 @@ method:
     say: >-
       The CAP theorem: during a network partition (P), a store cannot be both consistent (C) and
       available (A). Consistent means that it behaves like a single copy. Available means that every
-      running node answers. An error does not count.
+      running node responds. An error does not count.
     put: {client: Ada, at: n1, key: carts/1, value: tea, w: all}
     tolerance: {outcome: ok}
 
@@ -54,13 +54,13 @@ method:
         - {text: an error, if: {outcome: fail}}
       answer: tea
       why: >-
-        n3 cannot hear of Ada's write. It stays available and answers from its own copy, which is old.
+        n3 cannot receive Ada's write. It stays available and reads its own copy, which is stale.
     get: {client: Bob, at: n3, key: carts/1, level: eventual}
     tolerance: {outcome: ok, value: tea}
 
   - say: >-
       The C in CAP is also called linearizable. A checker tests it: could a single copy give these
-      answers?
+      responses?
     check: {model: linearizable}
     tolerance: {violated: true}
 
@@ -73,7 +73,7 @@ method:
     tolerance: {outcome: ok}
 
   - predict:
-      ask: Bob reads the order at n3. He asks for a consistent answer (level strong). What does he get?
+      ask: Bob reads the order at n3. He asks for a consistent read (level strong). What does he get?
       choices:
         - {text: sent, if: {value: sent}}
         - {text: packed, if: {value: packed}}
@@ -81,8 +81,8 @@ method:
       answer: an error
       why: >-
         Bob reaches only n3, and n3 cannot reach a majority. So it cannot know whether its copy is old.
-        It refuses the read, and it would refuse a write too.
-    name: n3 refuses a strong read
+        It rejects the read, and it would reject a write too.
+    name: n3 rejects a strong read
     get: {client: Bob, at: n3, key: orders/1, level: strong, timeout: 1s}
     tolerance: {code: Unavailable}
 
@@ -95,7 +95,7 @@ method:
     tolerance: {violated: false}
 
   - say: >-
-      The partition ends, and n3 answers Bob again. CAP has limits: it covers only partitions, and only
+      The partition heals, and n3 serves Bob again. CAP has limits: it covers only partitions, and only
       linearizability. It says nothing about latency, transactions or weaker consistency. Many stores are
       neither CP nor AP.
     heal: {}

@@ -34,7 +34,7 @@ method:
     pauses: {after: 500ms}
 
   - say: >-
-      Ada writes at the leader n1. It answers when a majority, two of three nodes, has the write. That
+      Ada writes at the leader n1. It responds when a majority, two of three nodes, has the write. That
       needs one round trip: 80 ms out and 80 ms back. The write may also wait for earlier messages.
     put: {client: Ada, at: n1, key: orders/1, value: packed, timeout: 10s}
     tolerance: {outcome: ok, round_trips: 1, took_ms: [160, 5000]}
@@ -66,7 +66,7 @@ method:
         - {text: two, if: {round_trips: 2}}
       answer: none
       why: >-
-        n3 answers from its own copy and sends no message. Bob gets low latency and gives up consistency
+        n3 reads its own copy and sends no message. Bob gets low latency and gives up consistency
         (EL).
     get: {client: Bob, at: n3, key: orders/1, level: eventual}
     tolerance: {value: packed, round_trips: 0, took_ms: [0, 159]}
@@ -108,7 +108,7 @@ method:
       answer: only eventual
       why: >-
         The strong read is PC/EC, and the eventual read alone is PA/EL. But PACELC classifies whole
-        systems, and n3 refuses writes. So this store with eventual reads is PC/EL: a partition costs
+        systems, and n3 rejects writes. So this store with eventual reads is PC/EL: a partition costs
         availability, and no further consistency.
     heal: {}
   - converged: orders
@@ -124,7 +124,7 @@ method:
     tolerance: {code: Unavailable}
 
   - say: >-
-      The partition ends. Partitions are rare, but distance is always there. So a store makes the choice
+      The partition heals. Partitions are rare, but distance is always there. So a store makes the choice
       between latency and consistency on every request.
     heal: {}
   - check: {claims: [linearizable, levels, convergence], dump: true}

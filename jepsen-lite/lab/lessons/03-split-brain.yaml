@@ -28,8 +28,8 @@ method:
 
   - clear: true
     say: >-
-      A store is linearizable if each operation takes effect at one instant between its call and its
-      answer. So once a write has ended, or any read has returned it, no later read returns an older
+      A store is linearizable if each operation takes effect at one instant between its request and its
+      response. So once a write has completed, or any read has returned it, no later read returns an older
       value. Seat 7 is free.
     put: {client: Ada, at: n1, key: seats/7, value: free, timeout: 10s}
     tolerance: {outcome: ok}
@@ -49,7 +49,7 @@ method:
       answer: unknown
       why: >-
         n1 sends the write, but no other node confirms it. n1 cannot tell whether the write or only the
-        answers were lost. So it promises nothing.
+        responses were lost. So the outcome is unknown.
     transfer-leader: {keyspace: seats, to: n1}
   - partition: "n1|n2,n3"
   - name: the old leader confirms no write
@@ -85,12 +85,12 @@ method:
       majority first. n1 cannot, so it returns an error and not the stale value.
     cas: {client: Bob, at: n3, key: seats/7, expect: for Bob, value: Bob paid, timeout: 10s}
     tolerance: {outcome: ok}
-  - name: the old leader refuses a strong read
+  - name: the old leader rejects a strong read
     get: {client: Carol, at: n1, key: seats/7, level: strong, timeout: 1s}
     tolerance: {code: Unavailable}
 
   - say: >-
-      The partition ends. n1 follows the new leader and drops Ada's write. Carol had to wait, but she
+      The partition heals. n1 follows the new leader and drops Ada's write. Carol had to wait, but she
       gets the latest value.
     heal: {}
   - get: {client: Carol, at: n1, key: seats/7, level: strong, timeout: 20s}
@@ -99,13 +99,13 @@ method:
     tolerance: {violated: false}
 
   - predict:
-      ask: Ada still has no answer, so she sends the same compare-and-set again. What is the result?
+      ask: Ada still has no response, so she sends the same compare-and-set again. What is the result?
       choices:
         - {text: she gets the seat, if: {outcome: ok}}
-        - {text: it is refused, if: {outcome: fail}}
-      answer: it is refused
+        - {text: it is rejected, if: {outcome: fail}}
+      answer: it is rejected
       why: >-
-        The seat is no longer free, and the refusal tells her that Bob has it. A plain write would have
+        The seat is no longer free, and the error tells her that Bob has it. A plain write would have
         replaced his booking.
     cas: {client: Ada, at: n1, key: seats/7, expect: free, value: for Ada, timeout: 10s}
     tolerance: {code: Conflict, value: Bob paid}

@@ -1,7 +1,7 @@
 version: 1.0.0
 title: Read your writes
 description: >-
-  Ada changes her photo and reloads the page. Another node answers, and it does not have her write yet.
+  Ada changes her photo and reloads the page. Another node responds, and it does not have her write yet.
 tags: [ap, session, read-your-writes, token]
 remember: >-
   Another node may not have your write yet. With read-your-writes, you wait for it or get an error, but
@@ -30,7 +30,7 @@ method:
   - predict:
       ask: >-
         Messages from n1 now take two seconds. Ada changes her photo to a dog at n1, and reloads at
-        once. n2 answers with level eventual. What does she see?
+        once. n2 serves her at level eventual. What does she see?
       choices:
         - {text: dog, if: {value: dog}}
         - {text: cat, if: {value: cat}}
@@ -44,7 +44,7 @@ method:
 
   - say: >-
       Ada wrote at n1, but the load balancer sent her read to n2, before her write arrived there.
-      Read-your-writes is the promise that you always see your own earlier writes.
+      Read-your-writes is the guarantee that you always see your own earlier writes.
     check: {model: read-your-writes}
     tolerance: {violated: true}
 
@@ -72,7 +72,7 @@ method:
     get: {session: Ada, at: n2, key: photos/ada, level: read-your-writes, timeout: 10s}
     tolerance: {outcome: ok, value: fox, took_ms: [500, 10000]}
 
-  - say: The promise holds. The cost is a wait, but only at a node that is behind.
+  - say: The guarantee holds. The cost is a wait, but only at a node that is behind.
     check: {model: read-your-writes}
     tolerance: {violated: false}
 
@@ -88,7 +88,7 @@ method:
       answer: an error
       why: >-
         Her read goes only to n2, which cannot get her write. So it returns an error and not an older
-        photo. Bob has written nothing, so n2 can still answer him.
+        photo. Bob has written nothing, so n2 can still serve him.
     heal: {}
   - isolate: n1
   - put: {session: Ada, at: n1, key: photos/ada, value: owl}
@@ -97,7 +97,7 @@ method:
   - get: {session: Bob, at: n2, key: photos/ada, level: read-your-writes}
     tolerance: {outcome: ok, value: fox}
 
-  - say: The partition ends. n2 gets Ada's write and can answer her again.
+  - say: The partition heals. n2 gets Ada's write and can serve her again.
     heal: {}
   - get: {session: Ada, at: n2, key: photos/ada, level: read-your-writes, timeout: 10s}
     tolerance: {value: owl}

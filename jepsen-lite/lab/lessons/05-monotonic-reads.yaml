@@ -1,7 +1,7 @@
 version: 1.0.0
 title: Monotonic reads
 description: >-
-  Bob follows a football match. He reloads the page, another node answers, and the score goes backwards.
+  Bob follows a football match. He reloads the page, another node responds, and the score goes backwards.
 tags: [ap, session, monotonic]
 remember: >-
   With monotonic reads, you never see an older value after a newer one. The value can still be out of
@@ -25,7 +25,7 @@ steady-state-hypothesis:
 method:
   - say: >-
       Ada reports the score of a football match, and Bob follows it. Each time he reloads the page, a
-      different node can answer. The match begins at 0-0.
+      different node can respond. The match begins at 0-0.
     put: {client: Ada, at: n1, key: match/score, value: 0-0, w: all}
     tolerance: {outcome: ok}
 
@@ -37,7 +37,7 @@ method:
     tolerance: {value: 1-0}
 
   - predict:
-      ask: Bob reloads the page. This time n3 answers, with level eventual. Which score does he see?
+      ask: Bob reloads the page. This time n3 serves it at level eventual. Which score does he see?
       choices:
         - {text: 1-0, if: {value: 1-0}}
         - {text: 0-0, if: {value: 0-0}}
@@ -51,7 +51,7 @@ method:
 
   - say: >-
       The load balancer sent Bob to n1 and then to n3, although n3 is cut off from the other nodes.
-      Monotonic reads is the promise that your next read is never older than your last one.
+      Monotonic reads is the guarantee that your next read is never older than your last one.
     check: {model: monotonic-reads}
     tolerance: {violated: true}
 
@@ -88,14 +88,14 @@ method:
         - {text: an error, if: {outcome: fail}}
       answer: 0-0
       why: >-
-        Monotonic does not mean up to date. The promise is only about her own earlier reads, and she has
+        Monotonic does not mean up to date. The guarantee is only about her own earlier reads, and she has
         none.
     get: {session: Carol, at: n3, key: match/score, level: monotonic}
     tolerance: {value: 0-0}
 
   - say: >-
-      The partition ends. Bob's score never went backwards, but he got an error. That is a choice of
-      dialkv. A store that hides each write until all nodes have it can always answer, with older scores.
+      The partition heals. Bob's score never went backwards, but he got an error. That is a choice of
+      dialkv. A store that hides each write until all nodes have it can always respond, with older scores.
     heal: {}
   - get: {session: Bob, at: n3, key: match/score, level: monotonic, timeout: 10s}
     tolerance: {value: 2-0}

@@ -3,7 +3,7 @@ title: Causal consistency
 description: Ada asks a question, and Bob replies. Can Carol see the reply without the question?
 tags: [ap, cp, causal, session]
 remember: >-
-  With causal consistency, you never see an effect without its cause. A store can promise this and stay
+  With causal consistency, you never see an effect without its cause. A store can guarantee this and stay
   available during a partition, if each client stays with its node.
 reach: Ada reaches only n1, Bob only n2, and Carol only n3. A node can pass a request on.
 sources:
@@ -30,7 +30,7 @@ method:
   - clear: true
     say: >-
       Ada asks a question. Bob reads it and replies, so the question is a cause of the reply. Causal
-      consistency promises that nobody sees the reply without the question. Here, the link between n1
+      consistency guarantees that nobody sees the reply without the question. Here, the link between n1
       and n3 is cut.
     cut: "n1<->n3"
 

@@ -6,7 +6,7 @@ description: >-
 tags: [ap, conflict, lww, siblings, crdt]
 remember: >-
   If both sides accept writes, the writes can conflict. Last-writer-wins loses one of them, siblings keep
-  both, and a counter adds them up. All three are CRDTs: their copies agree in the end.
+  both, and a counter adds them up. All three are CRDTs: their copies eventually converge.
 reach: Ada reaches only n1, and Bob only n3. No fault separates a client from its node.
 sources:
   - title: Marc Shapiro and others, A Comprehensive Study of Convergent and Commutative Replicated Data Types (2011)
@@ -39,7 +39,7 @@ method:
     tolerance: {outcome: ok}
 
   - predict:
-      ask: The partition ends. Lists use the rule last-writer-wins. What does Ada read?
+      ask: The partition heals. Lists use the rule last-writer-wins. What does Ada read?
       choices:
         - {text: tea, if: {values: [tea]}}
         - {text: milk, if: {values: [milk]}}
@@ -70,7 +70,7 @@ method:
     tolerance: {outcome: ok}
 
   - predict:
-      ask: The partition ends. What does Ada read from the cart?
+      ask: The partition heals. What does Ada read from the cart?
       choices:
         - {text: apple, if: {values: [apple]}}
         - {text: pear, if: {values: [pear]}}
@@ -107,7 +107,7 @@ method:
     tolerance: {outcome: ok, value: "4"}
 
   - predict:
-      ask: The partition ends. How many likes does Ada read?
+      ask: The partition heals. How many likes does Ada read?
       choices:
         - {text: "4", if: {value: "4"}}
         - {text: 3 and 4, if: {values: ["3", "4"]}}

@@ -37,7 +37,7 @@ method:
   - predict:
       ask: >-
         n1 is cut off. Ada writes "second" there, but it reaches only one copy, so she gets an error.
-        Then the partition ends. Can Carol's quorum read return "second"?
+        Then the partition heals. Can Carol's quorum read return "second"?
       choices:
         - {text: "yes", if: {value: second}}
         - {text: "no", if: {value: first}}
@@ -96,8 +96,8 @@ method:
     tolerance: {violated: true}
 
   - say: >-
-      Ada's write ends when n2 has stored it. With a single writer, read repair is a fix, as in the ABD
-      algorithm: Bob writes "new" back to a majority before his read ends. That costs another round trip,
+      Ada's write completes when n2 has stored it. With a single writer, read repair is a fix, as in the ABD
+      algorithm: Bob writes "new" back to a majority before his read returns. That costs another round trip,
       and dialkv omits it.
     slow-disk: {node: n2, by: 0s}
   - await: {activity: Ada's slow write, within: 30s}

@@ -1,11 +1,11 @@
 version: 1.0.0
 title: Where did my write go?
 description: >-
-  A leader is cut off with a write in its log, and the client gets no answer. The Raft logs show why such a
+  A leader is cut off with a write in its log, and the client gets no response. The Raft logs show why such a
   write is lost in one run, and survives in the next.
 tags: [cp, raft, log, partition, unknown]
 remember: >-
-  A write without an answer may be in a log, but not committed. Until a leader commits it, a later leader can
+  A write without a response may be in a log, but not committed. Until a leader commits it, a later leader can
   overwrite it, even if a majority has it. The client cannot tell which will happen.
 reach: Ada and Eve always reach n1, and Bob n2. They try no other node.
 sources:
@@ -44,7 +44,7 @@ method:
     predict:
       ask: >-
         A partition cuts n1 off. At this moment, Ada bids 70 there with compare-and-set (cas), and gets no
-        answer. Where is her write now?
+        response. Where is her write now?
       choices:
         - {text: in no log, if: {type: jsonpath, path: "$.*.log[?@.value == 'Ada 70']", count: 0}}
         - {text: "in the log of n1, not committed", if: {type: jsonpath, path: "$.n1.log[?@.value == 'Ada 70'].committed", expect: false}}
@@ -52,7 +52,7 @@ method:
       answer: in the log of n1, not committed
       why: >-
         n1 appended it, but one copy is no majority. Then n1 stepped down. As a pre-candidate it asks whether the
-        others would vote for it. Nobody answers this pre-vote, so it begins no new term.
+        others would vote for it. No node grants this pre-vote, so it begins no new term.
     transfer-leader: {keyspace: auction, to: n1}
   - partition: "n1|n2,n3"
   # Ada gives up before n1 steps down. Otherwise n1 would pass her request on, and the heal would deliver it.
@@ -72,14 +72,14 @@ method:
     tolerance: {type: jsonpath, path: "$.*.log[?@.value == 'Bob 65']", count: 2}
 
   - predict:
-      ask: The partition ends, and Ada reads the bid. What has happened to her entry?
+      ask: The partition heals, and Ada reads the bid. What has happened to her entry?
       choices:
         - {text: it was committed after Bob's, if: {value: Ada 70}}
         - {text: it was overwritten, if: {value: Bob 65}}
       answer: it was overwritten
       why: >-
         Where two logs differ, that of the leader wins. n1 removed Ada's entry and copied the leader's entries.
-        No promise is broken, because her write was never confirmed.
+        No guarantee is violated, because her write was never confirmed.
     heal: {}
   - converged: {keyspace: auction, within: 30s}
   - get: {client: Ada, at: n1, key: auction/bid, level: strong, timeout: 20s}
@@ -89,7 +89,7 @@ method:
 
   - clear: true
     say: >-
-      A second run. n1 leads again, and is cut off just as Ada bids 75. Again she gets no answer, and only n1 has
+      A second run. n1 leads again, and is cut off just as Ada bids 75. Again she gets no response, and only n1 has
       her entry. But this time n3 and n2 crash, so nobody is elected.
     transfer-leader: {keyspace: auction, to: n1}
   - converged: auction
@@ -104,7 +104,7 @@ method:
     tolerance: {type: jsonpath, path: "$.*.log[?@.value == 'Ada 75'].committed", expect: false}
 
   - predict:
-      ask: The partition ends, and n2 restarts without Ada's entry. Nothing else fails. What happens to the entry?
+      ask: The partition heals, and n2 restarts without Ada's entry. Nothing else fails. What happens to the entry?
       choices:
         - {text: it is committed, if: {value: Ada 75}}
         - {text: it is overwritten, if: {value: Bob 65}}

@@ -80,7 +80,7 @@ method:
       answer: jam
       why: >-
         A causal read needs only the writes that its client has seen. The vector of each node includes those of
-        its client, so both sides answer without a message.
+        its client, so both sides respond without a message.
     get: {session: Bob, at: n2, key: carts/home, level: causal, timeout: 10s}
   - get: {session: Ada, at: n1, key: carts/home, level: causal, timeout: 10s}
     tolerance: {value: jam, round_trips: 0}
@@ -89,13 +89,13 @@ method:
 
   - say: >-
       This holds while each client stays on its side. Ada tries n3. She has seen the dot n1:2, and the vector of
-      n3 counts only one write from n1. So n3 must refuse her causal read.
+      n3 counts only one write from n1. So n3 must reject her causal read.
     get: {session: Ada, at: n3, key: carts/home, level: causal, timeout: 1s}
     tolerance: {code: [SessionUnreachable, Unavailable]}
 
   - predict:
       ask: >-
-        The partition ends. Bob wrote "rice" a second later than Ada wrote "jam", and all clocks were right. Is
+        The partition heals. Bob wrote "rice" a second later than Ada wrote "jam", and all clocks were right. Is
         "rice" before "jam", after it, or concurrent?
       choices:
         - {text: "before, so jam stays", if: {values: [jam]}}

@@ -43,7 +43,7 @@ method:
 
   - clear: true
     say: >-
-      Ada writes two large pictures. To make room, n1 and n2 drop the deletes from their logs. The logs
+      Ada writes two large pictures. To free space, n1 and n2 drop the deletes from their logs. The logs
       in this lesson are short. A real node keeps 64 MB.
     put: {client: Ada, at: n1, key: users/bob, value: teapot, size: 100000, w: majority}
     tolerance: {outcome: ok}
@@ -108,7 +108,7 @@ method:
     tolerance: {outcome: ok}
 
   - predict:
-      ask: The partition ends. Which tags does the photo have?
+      ask: The partition heals. Which tags does the photo have?
       choices:
         - {text: dog, if: {values: [dog]}}
         - {text: cat and dog, if: {values: [cat, dog]}}

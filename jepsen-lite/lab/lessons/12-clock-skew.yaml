@@ -47,7 +47,7 @@ method:
     tolerance: {outcome: ok}
 
   - predict:
-      ask: The partition ends, and the last writer wins. Which city does Ada read?
+      ask: The partition heals, and the last writer wins. Which city does Ada read?
       choices:
         - {text: Pariss, if: {value: Pariss}}
         - {text: Paris, if: {value: Paris}}

@@ -5,7 +5,7 @@ description: >-
   new leader. Then a client reads from the old one.
 tags: [cp, leader, pause, linearizable]
 remember: >-
-  A node cannot know by itself that it is still the leader. It has to ask a majority, as in dialkv, or
+  A node cannot know locally that it is still the leader. It has to ask a majority, as in dialkv, or
   hold a lease from one. A lease is safe only if clocks drift within a known limit.
 reach: Ada and Carol reach only n1, and Bob only n4. No fault separates a client from its node.
 sources:
@@ -51,7 +51,7 @@ method:
       why: >-
         n1 was the leader a moment ago, but that proves nothing now. For every strong read in dialkv, a
         majority must confirm that n1 is still the leader.
-    name: the old leader refuses a strong read
+    name: the old leader rejects a strong read
     get: {client: Carol, at: n1, key: orders/1, level: strong, timeout: 1s}
     tolerance: {code: [Unavailable, NotLeader]}
 

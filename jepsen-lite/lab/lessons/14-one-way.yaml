@@ -1,11 +1,11 @@
 version: 1.0.0
 title: One-way links and unknown outcomes
 description: >-
-  The leader can send messages but cannot receive any, so a write gets no answer. What can the client do
+  The leader can send messages but cannot receive any, so a write gets no response. What can the client do
   to find out, and is it safe to try again?
 tags: [cp, partition, one-way, unknown]
 remember: >-
-  A write without an answer can still take effect, even after your next read. Repeat it with the same
+  A write without a response can still take effect, even after your next read. Repeat it with the same
   request number, or use compare-and-set.
 reach: Ada and Bob can reach every node, but each request goes only to the node in the story.
 sources:
@@ -92,15 +92,15 @@ method:
 
   - predict:
       ask: >-
-        Ada changes 50 to 60 with cas at n3, which is slow again, and gets no answer. Bob writes 70. Ada
+        Ada changes 50 to 60 with cas at n3, which is slow again, and gets no response. Bob writes 70. Ada
         repeats her cas at n1, and then her first attempt arrives. What is the balance?
       choices:
         - {text: "60", if: {value: "60"}}
         - {text: "70", if: {value: "70"}}
       answer: "70"
       why: >-
-        Both attempts expect 50, so both are refused. Without Bob's write, exactly one of them would have
-        succeeded. So Ada can repeat a cas until she gets an answer.
+        Both attempts expect 50, so both are rejected. Without Bob's write, exactly one of them would have
+        succeeded. So Ada can repeat a cas until she gets a response.
     delay: {links: "n3->n1,n2", by: 4s}
   - name: the slow attempt
     cas: {client: Ada, at: n3, key: accounts/ada, expect: "50", value: "60", timeout: 1s}

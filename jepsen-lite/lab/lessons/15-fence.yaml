@@ -39,12 +39,12 @@ method:
 
   - predict:
       ask: >-
-        The partition ends. Ada still believes that she holds the lock, and writes with her old token.
+        The partition heals. Ada still believes that she holds the lock, and writes with her old token.
         What happens?
       choices:
         - {text: it replaces Bob's value, if: {outcome: ok}}
-        - {text: it is refused, if: {outcome: fail}}
-      answer: it is refused
+        - {text: it is rejected, if: {outcome: fail}}
+      answer: it is rejected
       why: >-
         The store accepts a token only while its lock is held. Ada's lock has expired, so Bob's value
         stays.
@@ -58,7 +58,7 @@ method:
       ask: Ada writes again, this time without a token. What happens?
       choices:
         - {text: it replaces Bob's value, if: {outcome: ok}}
-        - {text: it is refused, if: {outcome: fail}}
+        - {text: it is rejected, if: {outcome: fail}}
       answer: it replaces Bob's value
       why: A lock alone stops no write. The store checks only the writes that carry a token.
     put: {session: Ada, at: n1, key: jobs/night, value: Ada 3}

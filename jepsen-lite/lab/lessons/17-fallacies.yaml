@@ -31,7 +31,7 @@ method:
 
   - predict:
       ask: >-
-        Ada adds 10 at n1. Her client gets no answer and sends the request again. What is her balance?
+        Ada adds 10 at n1. Her client gets no response and sends the request again. What is her balance?
       choices:
         - {text: "1", if: {value: "1"}}
         - {text: "11", if: {value: "11"}}
@@ -39,7 +39,7 @@ method:
       answer: "11"
       why: >-
         Each write has a number, which the nodes remember. A repeated write is not applied again. It
-        gets the answer of the first one.
+        gets the response to the first one.
     cut: "n2->n1"
   - name: a deposit
     incr: {session: Ada, at: n1, key: bank/ada, by: 10, timeout: 20s}
@@ -82,7 +82,7 @@ method:
   - clear: true
     say: >-
       Fallacy 6: there is one administrator. n3 is back. One administrator makes n1 the leader and tells
-      nobody. Bob's client has to find the new leader by itself.
+      nobody. Bob's client has to discover the new leader.
     restart: n3
   - transfer-leader: {keyspace: bank, to: n1}
   - put: {client: Bob, at: n3, key: bank/bob, value: "5", timeout: 10s}

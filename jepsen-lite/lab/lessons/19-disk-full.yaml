@@ -62,7 +62,7 @@ method:
     put: {client: Ada, at: n1, key: orders/2, value: new, timeout: 2s}
     tolerance: {outcome: [unknown, fail]}
 
-  - say: n1 alone can still answer eventual reads, and it accepts writes to carts.
+  - say: n1 alone can still serve eventual reads, and it accepts writes to carts.
     get: {client: Ada, at: n1, key: orders/1, level: eventual}
     tolerance: {value: paid}
   - put: {client: Bob, at: n1, key: carts/1, value: pear}

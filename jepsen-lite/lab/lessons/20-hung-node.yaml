@@ -8,7 +8,7 @@ remember: >-
   A silent node does more harm than a crashed process, because only a timeout reveals it.
 reach: >-
   Ada's client reaches the nodes that n1 reaches. The 300 callers reach every node, but n5 does not
-  answer.
+  respond.
 sources:
   - title: Tushar Chandra and Sam Toueg, Unreliable Failure Detectors for Reliable Distributed Systems (1996)
     url: https://doi.org/10.1145/226643.226647
@@ -29,11 +29,11 @@ method:
     tolerance: {outcome: ok}
 
   - predict:
-      ask: n5 hangs. Its connections stay open, but it does not answer. Ada writes again. What happens?
+      ask: n5 hangs. Its connections stay open, but it does not respond. Ada writes again. What happens?
       choices:
         - {text: she waits until her timeout, if: {outcome: [fail, unknown]}}
-        - {text: a new leader answers, if: {outcome: ok}}
-      answer: a new leader answers
+        - {text: a new leader responds, if: {outcome: ok}}
+      answer: a new leader responds
       why: >-
         Each attempt may use only a part of her timeout. For the next attempt, her client asks the node
         that the others name as the leader.
@@ -50,7 +50,7 @@ method:
         - {text: "no", if: {took_ms: [0, 699]}}
       answer: "no"
       why: >-
-        Her client now knows the new leader. It tries a node that did not answer only after all the
+        Her client now knows the new leader. It tries a node that did not respond only after all the
         others.
     put: {client: Ada, at: n1, key: orders/1, value: sent, timeout: 5s}
     tolerance: {outcome: ok, took_ms: [0, 699]}

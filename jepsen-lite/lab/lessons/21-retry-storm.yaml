@@ -1,7 +1,7 @@
 version: 1.0.0
 title: Retry storms and retry budgets
 description: >-
-  No node can answer, and 200 callers try again and again. What do these retries do to a cluster that is
+  No node can respond, and 200 callers try again and again. What do these retries do to a cluster that is
   already in trouble?
 tags: [client, retry, overload]
 remember: Retries send the most requests when the cluster can handle the fewest. A budget limits them.
@@ -58,7 +58,7 @@ method:
     tolerance: {served: 0, per_call: [1, 1.25]}
 
   - say: >-
-      The partition ends, and Ada and all 200 callers get the price. The first attempt of a call is
+      The partition heals, and Ada and all 200 callers get the price. The first attempt of a call is
       always allowed, even when the budget is used up.
     heal: {}
   - crowd: {key: prices/tea, level: quorum, callers: 200, timeout: 10s}

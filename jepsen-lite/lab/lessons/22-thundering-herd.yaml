@@ -5,7 +5,7 @@ description: >-
   the cluster has just come back.
 tags: [client, single-flight, jitter, overload]
 remember: >-
-  When many clients want the same thing at the same moment, let them share one answer, or let them come
+  When many clients want the same thing at the same moment, let them share one response, or let them come
   at different times.
 reach: Ada reaches only n1, and Bob and Carol only n3. The other callers reach every node that runs.
 sources:
@@ -42,13 +42,13 @@ method:
       answer: far fewer
       why: >-
         An eventual read may return an old value. So a caller can wait for a read that is already in
-        progress, and share its answer.
+        progress, and share its response.
     crowd: {key: news/top, level: eventual, callers: 200}
     tolerance: {served: 200, requests: [1, 50]}
 
   - clear: true
     say: >-
-      Can strong reads share an answer too? Seat 7 is free. Messages to n3 now take half a second, so a
+      Can strong reads share a response too? Seat 7 is free. Messages to n3 now take half a second, so a
       strong read there is slow.
     transfer-leader: {keyspace: seats, to: n1}
   - put: {client: Ada, at: n1, key: seats/7, value: free, timeout: 10s}
@@ -60,7 +60,7 @@ method:
   - predict:
       ask: >-
         Bob begins a strong read at n3. Ada buys the seat. Then Carol begins a strong read at n3, while
-        Bob still waits. May she share his answer?
+        Bob still waits. May she share his response?
       choices:
         - {text: "yes", if: {value: free}}
         - {text: "no", if: {value: sold}}
@@ -77,14 +77,14 @@ method:
     get: {client: Carol, at: n3, key: seats/7, level: strong, timeout: 10s}
     background: true
   - await: Bob's read
-  - name: a strong read shares no earlier answer
+  - name: a strong read shares no earlier response
     await: Carol's read
     tolerance: {value: sold}
 
   - predict:
       ask: >-
         The power fails, and all nodes stop. Fifty programs want the headline and keep trying. The nodes
-        start again. When do the programs get their answers?
+        start again. When do the programs get their responses?
       choices:
         - {text: all at the same moment, if: {apart_ms: [0, 99]}}
         - {text: at different times, if: {apart_ms: [100, 40000]}}

@@ -19,13 +19,13 @@ steady-state-hypothesis:
 method:
   - say: >-
       To upgrade a cluster, you restart its nodes one after another. Before a node stops, it hands its
-      leadership to another node and answers its open requests. Ada leaves a note first.
+      leadership to another node and completes its pending requests. Ada leaves a note first.
     put: {client: Ada, at: n1, key: work/note, value: hello, timeout: 10s}
     tolerance: {outcome: ok}
 
   - say: >-
       Six clients make 600 calls while n1, n2 and n3 restart. The diagram does not show these calls. A
-      few may reach a node that is restarting. They are refused, or their result is unknown.
+      few may reach a node that is restarting. They are rejected, or their result is unknown.
     name: clients
     load: {workload: register, keyspace: work, for: 15s, clients: 6, rate: 40}
     background: true

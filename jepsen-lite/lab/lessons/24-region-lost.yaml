@@ -54,7 +54,7 @@ method:
     kill: n3
   - put: {client: Bob, at: n4, key: orders/1, value: sent, timeout: 2s}
     tolerance: {outcome: [fail, unknown]}
-  - name: two of five nodes refuse a strong read
+  - name: two of five nodes reject a strong read
     get: {client: Bob, at: n4, key: orders/1, level: strong, timeout: 2s}
     tolerance: {code: Unavailable}
   - get: {client: Bob, at: n5, key: orders/1, level: eventual}

@@ -28,7 +28,7 @@ const formats = h("div", { id: "key-formats", role: "radiogroup", "aria-label": 
 const body = h("div", { id: "key-values" });
 const found = h("div", { class: "content" }, h("div", { class: "bar-of-tools" }, facts, formats), body, replicas.element, history.element);
 const chosen = h("div", { class: "content" }, h("div", { class: "bar-of-tools" }, title, actions), problem, found);
-const hint = h("p", { class: "soft nothing" }, "Choose a key to see its value, what each replica holds of it, and its history.");
+const hint = h("p", { class: "soft nothing" }, "Choose a key to see its value, replicas and history.");
 
 export const element = h("div", { id: "key-detail", class: "pane" }, hint, chosen);
 
@@ -101,14 +101,14 @@ function show(d: Detail): void {
 
 function factsOf(d: Detail): string[] {
   if (!d.at) return [];
-  if (values.length === 0) return [`as ${d.at} holds it`];
+  if (values.length === 0) return [`read from ${d.at}`];
   const ttls = d.ttls_ms ?? [0];
   return [
     ...(d.revision ? [`revision ${d.revision}`] : []),
     d.conflict === "set" ? count(values.length, "member") : d.conflict === "map" ? count(values.length, "field") : d.conflict === "counter" ? "counter" : count(size(), "byte"),
     ttls.includes(0) ? "no TTL" : `expires in ${duration(Math.max(...ttls))}`,
     ...(d.lease ? [`lease ${d.lease}`] : []),
-    `as ${d.at} holds it`,
+    `read from ${d.at}`,
   ];
 }
 
@@ -161,7 +161,7 @@ function joined(): Uint8Array {
 }
 
 function drawValues(d: Detail, format: Format): void {
-  if (values.length === 0) return body.replaceChildren(h("p", { class: "nothing" }, d.at ? "There is no such key." : "No replica answers."));
+  if (values.length === 0) return body.replaceChildren(h("p", { class: "nothing" }, d.at ? "There is no such key." : "No replica is responding."));
   if (values.length === 1 && d.conflict !== "set" && d.conflict !== "map") return body.replaceChildren(drawValue(values[0]!, format));
   const rows = h("ul", { tabindex: 0, "aria-label": "Values" }, ...values.map((value, i) => drawRow(d, value, i, format)));
   const conflict = `Conflict: ${values.length} siblings. Their writers did not see each other's values. Keep one, or merge them.`;

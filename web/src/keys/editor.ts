@@ -68,7 +68,7 @@ export function open(e: Edit): void {
   fill(e.value && !tooLarge ? e.value : new Uint8Array(), false);
   say(title, e.isNew ? `${e.title} in ${e.keyspace}` : `${e.title} ${e.keyspace}/${visible(e.key)}`);
   say(fieldName, e.conflict === "set" ? "Member" : "Field");
-  say(promise, tooLarge ? "The page edits values of up to 64 KiB. Use kvctl get --file and kvctl put --file for this one." : promiseOf(e));
+  say(promise, tooLarge ? "The web UI edits values of up to 64 KiB. Use kvctl get --file and kvctl put --file for this one." : promiseOf(e));
   say(save, e.do === "delete" ? "Delete" : "Save");
   say(override, e.do === "delete" ? "Delete this too" : "Replace this with mine");
   say(problem, "");
@@ -84,13 +84,13 @@ export function follow(c: Current): void {
 }
 
 function promiseOf(e: Edit): string {
-  if (e.do === "increment") return "The amount is added to whatever the counter is by then.";
+  if (e.do === "increment") return "The amount is added to the counter's current value.";
   const unchanged = e.isNew ? "does not exist" : "has not changed since you opened this dialog";
-  const ttl = e.do === "put" && !e.isNew ? " A TTL or lease stays." : "";
-  if (!e.conflict) return `This is done only if the key ${unchanged}.${ttl}`;
+  const ttl = e.do === "put" && !e.isNew ? " Its TTL or lease is preserved." : "";
+  if (!e.conflict) return `The change is applied only if the key ${unchanged}.${ttl}`;
   const others = e.conflict === "siblings" ? "stays as a sibling"
     : e.do === "delete" ? "may stay" : e.conflict === "set" ? "is merged with yours" : "is not detected, and the later one wins";
-  return `An ap keyspace has no conditional writes. The page first checks at ${e.at || "one replica"} that the key ${unchanged}. A write that this check does not see ${others}.${ttl}`;
+  return `An ap keyspace has no conditional writes. The web UI first checks at ${e.at || "one replica"} that the key ${unchanged}. A write that this check does not see ${others}.${ttl}`;
 }
 
 // fill puts a value into the text area. It uses hex for what a text area would change, such as a carriage return.
@@ -100,7 +100,7 @@ function fill(value: Uint8Array, asHex: boolean): void {
   text.value = hex.checked ? toHex(value) : plain!;
 }
 
-const badHex = "Hex needs pairs of the digits 0 to 9 and a to f.";
+const badHex = "Hex input requires pairs of the digits 0 to 9 and a to f.";
 
 // convert shows the same bytes in the format that the user has just chosen.
 function convert(): void {
@@ -151,6 +151,6 @@ async function send(seen?: { version: string; at: string }): Promise<void> {
 }
 
 function explain(e: Edit, f: Failure): string {
-  if (f.code === "Conflict") return e.isNew ? "Nothing was written: this key exists already." : "Nothing was written: somebody else has changed the key meanwhile.";
-  return `${f.maybe_applied ? "The write may have happened" : "Not saved"}: ${new Refused(f).text}`;
+  if (f.code === "Conflict") return e.isNew ? "Nothing was written: this key already exists." : "Nothing was written: another client has changed the key.";
+  return `${f.maybe_applied ? "The write may have been applied" : "Not saved"}: ${new Refused(f).text}`;
 }

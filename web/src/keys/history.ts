@@ -35,7 +35,7 @@ const follower = new Follower<History>("keys/history", () => {
   return Infinity;
 }, (e) => {
   reach.className = "error";
-  say(reach, `It cannot be read: ${e.text}`);
+  say(reach, `The history is unavailable: ${e.text}`);
   list.replaceChildren();
 });
 

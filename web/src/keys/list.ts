@@ -95,8 +95,8 @@ function sourceOf(nodes: string[]): string {
 
 function noteOf(place: Place): string {
   if (!shown) return "Reading…";
-  if (shown.granted) return "You may read the keys with these prefixes.";
-  if (shown.stale) return "Too few replicas answer, so this list may be out of date.";
+  if (shown.granted) return "You have permission to read keys with these prefixes.";
+  if (shown.stale) return "Too few replicas are responding, so this list may be out of date.";
   if (shown.entries.length > 0) return "";
   return place.after ? "There are no more keys." : place.prefix ? "No key begins with this prefix." : "This keyspace has no keys yet.";
 }

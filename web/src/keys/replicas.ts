@@ -37,7 +37,7 @@ function agreement(replicas: Replica[], at: string): string {
   const found = [
     ...sentence("behind", "is behind", "are behind"),
     ...sentence("differs", `differs from ${at}`, `differ from ${at}`),
-    ...sentence("unreachable", "cannot be reached, and may hold something else", "cannot be reached, and may hold something else"),
+    ...sentence("unreachable", "cannot be reached, and may have a different value", "cannot be reached, and may have a different value"),
   ];
-  return found.join(" ") || (replicas.length === 1 ? "There is only one." : `All ${replicas.length} hold the same.`);
+  return found.join(" ") || (replicas.length === 1 ? "There is only one replica." : `All ${replicas.length} are in sync.`);
 }

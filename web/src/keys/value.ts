@@ -28,7 +28,7 @@ export function drawValue(value: Uint8Array, format: Format): HTMLElement {
     pre.focus();
     note.remove();
   };
-  const note = h("p", { class: "soft" }, "This is only the beginning. ", h("button", { type: "button", class: "quiet", click: showAll }, `Show all ${count(value.length, "byte")}`));
+  const note = h("p", { class: "soft" }, "The preview is truncated. ", h("button", { type: "button", class: "quiet", click: showAll }, `Show all ${count(value.length, "byte")}`));
   return h("div", {}, pre, note);
 }
 

@@ -29,7 +29,7 @@ const follower = new Follower<{ user: string; keyspaces: Keyspace[] }>("keys/key
   say(problem, "");
   say(who, answer.user && `as ${answer.user}`);
   none.hidden = keyspaces.length > 0;
-  say(none, answer.user ? `There is no keyspace in which ${answer.user} may read.` : "There are no keyspaces yet. Create one with: kvctl keyspace create NAME --mode cp");
+  say(none, answer.user ? `${answer.user} has no read permission on any keyspace.` : "There are no keyspaces yet. Create one with: kvctl keyspace create NAME --mode cp");
   draw();
   return 2000;
 }, (e) => say(problem, e.text));

@@ -27,7 +27,7 @@ var docs = filepath.Join("..", "..", "..", "..", "docs")
 
 // Headings that divide a lesson's page: its description, its recorded run, and its end.
 const (
-	playedBelow   = "\n## As it was played\n"
+	playedBelow   = "\n## Recorded run\n"
 	rememberBelow = "\n## To remember\n"
 )
 

@@ -73,7 +73,7 @@ func TestBadRequestsSayWhatIsWrong(t *testing.T) {
 		{"links", `{"do":"delay","what":"n1->n2","delay_ms":1e300}`, 400, "delay_ms"},
 		{"links", `{"do":"drop","what":"n1->n2","percent":101}`, 400, "percent"},
 		{"links", `{"do":"heal","color":"red"}`, 400, "color"},
-		{"links", `{"do":"heal"} {}`, 400, "behind"},
+		{"links", `{"do":"heal"} {}`, 400, "trailing data"},
 		{"links", `{`, 400, "cannot be read"},
 		{"links", ``, 400, "cannot be read"},
 		{"node", `{"do":"kill","node":"n9"}`, 400, "n9"},
@@ -121,7 +121,7 @@ func TestEventsGoOnWhereABrowserLeftThem(t *testing.T) {
 	}
 	webuitest.Await(t, next, "state", `"state":"ready"`)
 	w.MustPost(t, "links", `{"do":"partition","what":"n1,n2|n3,n4,n5"}`)
-	last, _ := webuitest.Await(t, next, "log", "The network is cut: n1, n2 | n3, n4, n5.")
+	last, _ := webuitest.Await(t, next, "log", "Network partition: n1, n2 | n3, n4, n5.")
 	leave()
 	w.MustPost(t, "op", `{"do":"put","keyspace":"carts","key":"k","value":"missed","client":"c"}`)
 
@@ -131,7 +131,7 @@ func TestEventsGoOnWhereABrowserLeftThem(t *testing.T) {
 	}
 	for {
 		id, kind, data := next()
-		if strings.Contains(data, `"text":"The network is cut`) {
+		if strings.Contains(data, `"text":"Network partition`) {
 			t.Errorf("%s %s came twice: %s", id, kind, data)
 		}
 		if kind == "began" && strings.Contains(data, "missed") {
@@ -197,7 +197,7 @@ func TestANodeIsKilledAndComesBack(t *testing.T) {
 	next, _ := w.Stream(t, "")
 	webuitest.Await(t, next, "state", `"id":"n5","state":"ready"`)
 	w.MustPost(t, "node", `{"do":"kill","node":"n5"}`)
-	webuitest.Await(t, next, "log", "n5 does not answer")
+	webuitest.Await(t, next, "log", "n5 is not responding")
 	w.MustPost(t, "node", `{"do":"restart","node":"n5"}`)
 	webuitest.Await(t, next, "log", "n5 is ready")
 	w.MustPost(t, "node", `{"do":"skew","node":"n5","skew_ms":30000}`)

@@ -1,8 +1,8 @@
 name: stale-read
 title: A stale read
 task: Make Bob read an old value, after Ada's write of a new value was acknowledged.
-hint: A node that is cut off gets no new writes. Which level lets it answer anyway?
-remember: An eventual read is answered on both sides of a partition, so it can be stale.
+hint: A node that is cut off gets no new writes. Which level lets it respond anyway?
+remember: An eventual read is served on both sides of a partition, so it can be stale.
 keyspace: {name: orders, mode: cp}
 keys:
   - {name: orders/42, values: [packed, sent, delivered, returned]}

@@ -2,7 +2,7 @@ name: own-write
 title: Miss your own write
 task: Ada changes her photo. Make her read her old photo afterwards.
 hint: Ada can move to another node. That node must not have her write yet.
-remember: Level eventual does not promise that you see your own writes. Level read-your-writes does.
+remember: Level eventual does not guarantee that you see your own writes. Level read-your-writes does.
 keyspace: {name: profiles, mode: ap, conflict: lww}
 keys:
   - {name: profiles/ada, values: [cat, dog, fish, bird]}

@@ -1,7 +1,7 @@
 name: unknown-outcome
 title: An unknown outcome
 task: Make a write of Ada end with the outcome unknown. Then make Bob read the value of that write.
-hint: With w = majority, a node stores the write and then waits for a second node. What if no other node answers?
+hint: With w = majority, a node stores the write and then waits for a second node. What if no other node responds?
 solved: Ada got an error, but her write took effect, and Bob read it.
 remember: Unknown does not mean failed. The write may still take effect.
 keyspace: {name: payments, mode: ap, conflict: lww}

@@ -1,9 +1,9 @@
 name: never-stale
 title: Impossible at strong
 task: A strong read is never stale. Show the price of this. Let Ada write a value that Bob's node does not get, and let Bob read. Then let Bob read Ada's value.
-hint: Try the steps that gave you a stale read. What must change before Bob's node can answer?
+hint: Try the steps that gave you a stale read. What must change before Bob's node can serve the read?
 solved: Bob's node refused to answer while it was cut off. It never returned an old value, and the history is linearizable.
-remember: This is CAP. During a partition, a node cannot both answer every read and stay linearizable.
+remember: This is CAP. During a partition, a node cannot both serve every read and stay linearizable.
 keyspace: {name: seats, mode: cp}
 keys:
   - {name: seats/12A, values: [free, reserved, sold, boarded]}

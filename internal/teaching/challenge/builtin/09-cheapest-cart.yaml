@@ -3,7 +3,7 @@ title: The cheapest level for a cart
 task: Ada puts a book in her cart. Then her phone moves to a node that is cut off. She may get an error, but never her old cart. Choose the cheapest level that is correct.
 hint: Whose write must Ada see? Does she need the writes of other people?
 solved: Ada never saw her old cart. At each cheaper level, she did.
-remember: Choose the weakest level that prevents the anomaly. A stronger level waits or refuses more often.
+remember: Choose the weakest level that prevents the anomaly. A stronger level waits or fails more often.
 keyspace: {name: carts, mode: cp}
 keys:
   - {name: carts/ada, values: [empty, book]}
@@ -27,7 +27,7 @@ variants:
       Ada puts a book in her cart. Bob shares the cart and sees the book. Then his phone moves to a node that was
       cut off before Ada wrote. He may get an error, but never the empty cart again. Choose the cheapest level that
       is correct.
-    hint: &hint Which node answers each read, and does it have the write? What has the reader written or read before?
+    hint: &hint Which node serves each read, and does it have the write? What has the reader written or read before?
     solved: Bob never saw the empty cart again. At each cheaper level, he did.
     clients: &clients [{name: Ada, node: n1}, {name: Bob, node: n2}]
     story:

@@ -30,7 +30,7 @@ variants:
       Ada pays for an order. Then she and Bob move to a node that was cut off before she paid. Bob opens the order for
       the first time, and may see it as unpaid. Ada may get an error, but must never see it as unpaid. Choose the
       cheapest level that is correct.
-    hint: &hint Which node answers each read, and does it have the write? What has the reader written or read before?
+    hint: &hint Which node serves each read, and does it have the write? What has the reader written or read before?
     solved: Ada never saw the order as unpaid. At each cheaper level, she did.
     story:
       - {do: cut, nodes: [n3]}
