@@ -22,6 +22,7 @@ func TestEveryMethodHasADeclaredRight(t *testing.T) {
 	defer s.Stop()
 	kvpb.RegisterFrontServer(s, kvpb.UnimplementedFrontServer{})
 	kvpb.RegisterBackupServer(s, kvpb.UnimplementedBackupServer{})
+	kvpb.RegisterMigrationServer(s, kvpb.UnimplementedMigrationServer{})
 	kvpb.RegisterScriptsServer(s, kvpb.UnimplementedScriptsServer{})
 	served := map[string]bool{}
 	for service, info := range s.GetServiceInfo() {
