@@ -223,7 +223,7 @@ func describeLoad(answer values) string {
 }
 
 func describeCrowd(answer values) string {
-	text := fmt.Sprintf("%s sent %s, and %d got an answer", format.Count(answer.count("calls"), "caller"), format.Count(answer.count("requests"), "request"), answer.count("served"))
+	text := fmt.Sprintf("%s sent %s, and %d got a response", format.Count(answer.count("calls"), "caller"), format.Count(answer.count("requests"), "request"), answer.count("served"))
 	if apart := answer.duration("apart_ms"); apart > 0 {
 		text += ", all within " + format.Duration(apart)
 	}

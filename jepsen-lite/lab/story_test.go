@@ -175,7 +175,7 @@ func TestOutlineIsPlainEnglish(t *testing.T) {
 			"Bob reads notes/plan at n2: gets “new” (T).",
 			"Copies of notes/plan: n1, n2 and n3 have “new”.",
 			"The network is healed.",
-			"1 caller sent 1 request, and 1 got an answer.",
+			"1 caller sent 1 request, and 1 got a response.",
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("got\n%s", strings.Join(got, "\n"))
