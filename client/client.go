@@ -197,6 +197,7 @@ type Client struct {
 	absent       absentReads
 	sampling     atomic.Int32              // staleness samples in progress
 	ownRefusedAt atomic.Pointer[time.Time] // when local last refused a read that needs no quorum; nil: never
+	switchedAt   atomic.Pointer[time.Time] // when a call last moved to the new groups of a migration; nil: never
 }
 
 // Open returns a client. It does not wait: the first call contacts the seeds. Until Close the client

@@ -73,6 +73,7 @@ func (k *Keyspace) findSuccessor(ctx context.Context, ks shard.Keyspace, err err
 	switch {
 	case isOldGroup(err):
 		_, err = k.awaitID(ctx, ks.ID+1, e.Node)
+		k.c.switchedAt.Store(new(time.Now()))
 		return err
 	case e.Code == store.NoSuchKeyspace:
 		_ = k.c.contact(ctx, k.name) // err says more
@@ -129,8 +130,12 @@ func (c *Client) wasMigrated(ks shard.Keyspace) bool {
 	return now.MigratedFrom(ks.ID)
 }
 
-// mayBePaused reports whether the client knows that a migration of the keyspace has begun.
+// backlogTime is how long after a switch the calls that the pause has held may fill a bulkhead.
+const backlogTime = 3 * time.Second
+
+// mayBePaused reports whether the client knows that a migration of the keyspace is running, or has just finished.
 func (c *Client) mayBePaused(ks shard.Keyspace) bool {
 	_, staged := c.router.Topology().Keyspace(backup.MigrationName(ks.Name))
-	return staged || c.wasMigrated(ks)
+	switched := c.switchedAt.Load()
+	return staged || c.wasMigrated(ks) || ks.OriginID != 0 && switched != nil && time.Since(*switched) < backlogTime
 }

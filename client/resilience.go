@@ -183,7 +183,8 @@ func backoff(last time.Duration) time.Duration {
 }
 
 // Bulkhead limits the calls of one keyspace that are in progress at one node, so that a slow keyspace
-// or a slow node does not hold up calls to the others.
+// or a slow node does not hold up calls to the others. During a migration of the keyspace, a call waits for a
+// place until its deadline, unless Wait is negative.
 type Bulkhead struct {
 	Calls uint          // at a time; 256 if zero
 	Wait  time.Duration // for a place; 100 ms if zero, not at all if negative

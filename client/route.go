@@ -242,6 +242,7 @@ func (k *call) enter(ctx context.Context) bool {
 		return true
 	}
 	limit := k.c.cfg.Resilience.Bulkhead
+	k.c.discovery.RenewSoon(ctx) // a migration may have begun since the last refresh
 	err := k.places.AcquirePermitWithMaxWait(ctx, max(0, limit.Wait))
 	if errors.Is(err, bulkhead.ErrFull) && limit.Wait > 0 && k.c.mayBePaused(k.keyspace) {
 		err = k.places.AcquirePermit(ctx)

@@ -294,7 +294,7 @@ func TestNoCallFailsInALongPause(t *testing.T) {
 					cfg, err := s.Outside()
 					s.must(nil, err)
 					cfg.At, cfg.Resilience.Hedge.On = at, true
-					cfg.Resilience.Bulkhead.Calls = 128 // fills in half the time of the default
+					cfg.Resilience.Bulkhead.Calls = 64 // fills in a quarter of the time of the default
 					c, err := client.Open(s.ctx(), cfg)
 					s.must(nil, err)
 					defer c.Close()
