@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
@@ -127,12 +129,15 @@ func (h *Host) Fatal() *stage.FirstError { return h.fatal }
 func (h *Host) Reconcile(ctx context.Context, t shard.Topology) error {
 	wanted := PlacedOn(t, h.cfg.Node)
 	h.cfg.Recent.Divide(len(wanted))
+	// Together, because groups that wait for their turn would lose their peers and campaign. They also share syncs.
+	var drops errgroup.Group
 	for id, run := range h.list() {
 		if k, ok := wanted[id]; !ok || k.Move(id.Shard).Generation > run.generation {
-			if err := h.drop(id); err != nil {
-				return err
-			}
+			drops.Go(func() error { return h.drop(id) })
 		}
+	}
+	if err := drops.Wait(); err != nil {
+		return err
 	}
 	h.guardCopies(wanted)
 	missing := slices.DeleteFunc(slices.Collect(maps.Keys(wanted)), func(id store.GroupID) bool {
