@@ -37,13 +37,13 @@ func (r *run) addUsers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, serveLimit)
+	limited, cancel := context.WithTimeout(ctx, serveLimit) // there may be hundreds of grants, and each has its own limit
 	defer cancel()
 	for load := range r.configs {
 		for team := range r.prefixes(load) {
 			name := r.userName(load, team)
 			r.progress("adding the user %s", name)
-			token, err := addUser(ctx, admin, name)
+			token, err := addUser(limited, admin, name)
 			if err != nil {
 				return fmt.Errorf("add the user %s: %w", name, protocol.FromStatus(err))
 			}
