@@ -113,12 +113,7 @@ func (o *Operator) disturb(ctx context.Context, r *rand.Rand, node string, inter
 		return node + " was killed"
 	}
 	o.cfg.Progress("%s is cut off for %v", node, length.Round(time.Millisecond))
-	var cut []link.Rule
-	for _, other := range o.cluster.Nodes() {
-		if other != node {
-			cut = append(cut, link.Rule{From: node, To: other, Action: link.Hole}, link.Rule{From: other, To: node, Action: link.Hole})
-		}
-	}
+	cut := link.Isolate(node, o.cluster.Nodes())
 	o.changeLinks(ctx, cut, nil)
 	_ = sleep.For(ctx, length)
 	o.changeLinks(ctx, nil, cut)
