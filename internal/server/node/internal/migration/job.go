@@ -18,7 +18,7 @@ import (
 
 const (
 	moveWait      = time.Minute     // for the replicas that are moving when a migration begins
-	maxPause      = 4 * time.Second // about twice what it takes at round trips of 150 ms
+	maxPause      = 4 * time.Second // a pause takes about 2 s at round trips of 150 ms
 	pauseAttempts = 3
 	pauseInterval = time.Second // between two attempts
 	catalogWait   = 5 * time.Second
@@ -176,7 +176,7 @@ func (j *job) converge(ctx context.Context, c *copier) error {
 	})
 }
 
-// fit returns the dependencies that each new group inherits. What does not fit is spilled into the catalog.
+// fit returns the dependencies that each new group inherits. It spills them into the catalog if they are too large.
 func (j *job) fit(ctx context.Context, deps token.Deps) (_ token.Deps, err error) {
 	deps = deps.Select(func(g store.GroupID) bool { return g.Keyspace != j.source.ID })
 	if deps.CheckLimits(true) == nil {

@@ -85,7 +85,7 @@ func (s *Service) migrate(ctx context.Context, r *kvpb.MigrateRequest, send func
 	if _, taken := s.running.LoadOrStore(name, nil); taken {
 		return inProgress(name, s.cfg.Node)
 	}
-	// The job has its own goroutine, so that a caller who does not read cannot extend the pause.
+	// The job has its own goroutine, so that a blocked progress stream cannot extend the pause.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	done := make(chan error, 1)
