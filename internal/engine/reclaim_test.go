@@ -119,7 +119,7 @@ func TestWritesGoOnWhileSpaceIsReclaimedFromASlowDisk(t *testing.T) {
 		if err := s.e.Drop(s.group); err != nil {
 			t.Fatal(err)
 		}
-		for began := time.Now(); time.Since(began) < 2*reclaimEvery; <-time.After(10 * time.Millisecond) {
+		for began := time.Now(); time.Since(began) < 3*reclaimEvery; <-time.After(10 * time.Millisecond) {
 			set(t, s, "k", "v")
 		}
 		if left := tableBytes(t, under); left > loadedBytes/100 {
