@@ -310,6 +310,33 @@ func TestLeaderThatStopsHasASuccessorWhenItHasStopped(t *testing.T) {
 	})
 }
 
+// This happens when a keyspace is deleted, or a whole cluster stops.
+func TestLeaderThatStopsAfterItsFollowersDoesNotWaitForThem(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.put("k", "v")
+		<-time.After(time.Second) // until Raft has its long timeouts
+		leader := c.leader()
+		for _, m := range c.others(leader) {
+			c.stop(m)
+		}
+		result := make(chan error, 1)
+		go func() {
+			_, err := leader.replica.Write(t.Context(), store.Command{Op: store.Put, Key: "k"})
+			result <- err
+		}()
+		<-time.After(10 * time.Millisecond)
+		began := time.Now()
+		c.stop(leader)
+		if took := time.Since(began); took > 3*cp.Classroom.Heartbeat {
+			t.Errorf("the leader stopped after %v", took)
+		}
+		if err := <-result; !errors.Is(err, store.Unknown) {
+			t.Errorf("the write in flight returned %v, want Unknown", err)
+		}
+	})
+}
+
 // seats are the members of a cluster whose list changes while a client looks at it.
 type seats [3]atomic.Pointer[member]
 

@@ -225,10 +225,7 @@ func (g *Group) Run(ctx context.Context, service Service) error {
 		err = g.cfg.Engine.Err()
 	}
 	close(g.inst.down)
-	select { // after its shutdown Raft may never answer the entries in flight
-	case <-drained:
-	case <-time.After(drainTimeout):
-	}
+	g.awaitDrained(ra, drained)
 	if err == nil {
 		g.handOver(life, ra)
 	}
@@ -245,6 +242,23 @@ func (g *Group) Run(ctx context.Context, service Service) error {
 // drainTimeout limits the wait for the entries in flight when the member ends. A leader without
 // connections gets a result within its lease; the limit is for a disk that hangs.
 const drainTimeout = 5 * time.Second
+
+// awaitDrained waits for the results of the entries in flight, which Raft may never deliver after its shutdown.
+// The timers have stopped and Raft's own lease is long, so it makes a leader without a majority step down.
+func (g *Group) awaitDrained(ra *raft.Raft, drained <-chan struct{}) {
+	for limit := time.After(drainTimeout); ; {
+		select {
+		case <-drained:
+			return
+		case <-limit:
+			return
+		case <-time.After(g.timers.beatEvery()):
+			if g.timers.LostMajority() {
+				g.timers.stepDown(ra)
+			}
+		}
+	}
+}
 
 // start opens the transport, which works until life ends, and starts Raft.
 func (g *Group) start(life context.Context) (*raft.Raft, error) {
