@@ -113,6 +113,9 @@ func (m *Members) tellNews(ctx context.Context, list *memberlist.Memberlist) {
 // leaveTimeout is how long a leaving node tries to tell the others.
 const leaveTimeout = time.Second
 
+// leaveRounds shortens leaveTimeout where gossip is fast. A node waits out the whole time if the others leave with it.
+const leaveRounds = 5
+
 // Run gossips until ctx ends, tells the others that the node leaves, and returns within
 // leaveTimeout. It may be called once, and closes the endpoint's Gossip listener. Some timers of
 // memberlist outlive it by seconds without effect.
@@ -122,7 +125,8 @@ func (m *Members) Run(ctx context.Context) error {
 	defer end()
 	f := &filter{keyring: m.keyring, label: m.cfg.Cluster, log: m.cfg.Events.Log}
 	t := newTransport(life, end, m.cfg.Endpoint, m.decrypter(), f)
-	list, err := memberlist.Create(m.settings(t))
+	settings := m.settings(t)
+	list, err := memberlist.Create(settings)
 	if err != nil {
 		return fmt.Errorf("membership: %w", err)
 	}
@@ -143,7 +147,7 @@ func (m *Members) Run(ctx context.Context) error {
 	}
 	stop()
 	m.list.Store(nil)
-	_ = list.Leave(leaveTimeout) // unheard, the others will notice by themselves
+	_ = list.Leave(min(leaveTimeout, leaveRounds*settings.GossipInterval)) // unheard, the others will notice by themselves
 	for asked != nil {
 		close(asked)
 		select {

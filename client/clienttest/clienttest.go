@@ -11,7 +11,7 @@
 //	}
 //
 // A [Cluster] ends with its test and leaves no goroutine behind. In real time three nodes need some
-// tenths of a second to start, and a second to stop.
+// tenths of a second to start or stop.
 //
 // Cuts apply to the links between nodes. [Cluster.Client] reaches every node, on both sides of a
 // partition. A client of [Cluster.At] reaches what that node reaches.
