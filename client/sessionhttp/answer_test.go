@@ -121,6 +121,7 @@ func TestCookieThatCannotBeSetIsRefused(t *testing.T) {
 
 // What a handler does behind its first byte is in the trailer.
 func TestWhatComesAfterTheFirstByteIsInTheSession(t *testing.T) {
+	t.Parallel()
 	c := clienttest.Start(t, clienttest.Config{Nodes: 1})
 	notes := c.Create(clienttest.Keyspace{Name: "notes", Mode: store.CP})
 	carry := carrier(t, c.Client(), nil)
@@ -156,6 +157,7 @@ func TestWhatComesAfterTheFirstByteIsInTheSession(t *testing.T) {
 }
 
 func TestAnswerWithATokenThatCannotBeJoinedIsAnError(t *testing.T) {
+	t.Parallel()
 	c := clienttest.Start(t, clienttest.Config{Nodes: 1})
 	notes := c.Create(clienttest.Keyspace{Name: "notes", Mode: store.CP})
 	session := c.Client().NewSession()

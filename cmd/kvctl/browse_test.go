@@ -6,6 +6,7 @@ import (
 )
 
 func TestLsListsOneLevel(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	for _, key := range []string{"eu/de/1", "eu/de/2", "eu/fr/1", "eu/note", "eu", "us/\x1b/1"} {
 		kvctl(t, c, 0, "put", "orders/"+key, "v")
@@ -26,6 +27,7 @@ func TestLsListsOneLevel(t *testing.T) {
 }
 
 func TestHistorySaysWhatItOmits(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	kvctl(t, c, 0, "put", "orders/1", "open")
 	kvctl(t, c, 0, "put", "orders/1", "paid")

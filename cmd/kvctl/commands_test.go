@@ -6,6 +6,7 @@ import (
 )
 
 func TestEveryCommandIsInOneGroupOfTheHelp(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	for _, shell := range []bool{false, true} {
 		a, stdout, stderr := quiet(nil)
@@ -36,6 +37,7 @@ func TestEveryCommandIsInOneGroupOfTheHelp(t *testing.T) {
 
 // Each name from another tool prints what the command of kvctl prints.
 func TestSynonymsPrintTheSame(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	kvctl(t, c, 0, "put", "orders/eu/1", "paid")
 	kvctl(t, c, 0, "put", "orders/us/1", "open")

@@ -21,6 +21,7 @@ import (
 )
 
 func TestNamesAreCompleted(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	for line, want := range map[string]string{
 		"keyspace delete ": "orders", "keyspace show ": "orders", "keyspace scrub ": "orders", "keyspace alter ": "orders",

@@ -61,6 +61,7 @@ func TestEveryLevelHasACostAndACommand(t *testing.T) {
 }
 
 func TestWatchFollowsUntilItIsInterrupted(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
@@ -105,6 +106,7 @@ func TestWatchFollowsUntilItIsInterrupted(t *testing.T) {
 }
 
 func TestTxnInShellHasNoStandardInput(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	if said := kvctl(t, c, 2, "txn", "orders"); !strings.Contains(said, "no standard input") {
 		t.Error(said)
@@ -112,6 +114,7 @@ func TestTxnInShellHasNoStandardInput(t *testing.T) {
 }
 
 func TestFailedSnapshotSaveLeavesNoFile(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	path := filepath.Join(t.TempDir(), "orders.snap")
 	kvctl(t, c, 2, "snapshot", "save", "nosuch.keyspace/", path)
@@ -190,6 +193,7 @@ func TestATraceShowsWhereTheTimeWent(t *testing.T) {
 
 // A failed call has a trace, too.
 func TestATraceOfAFailure(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	kvctl(t, c, 0, "put", "orders/42", "paid")
 	text := kvctl(t, c, 5, "cas", "orders/42", "sent", "back", "--trace")

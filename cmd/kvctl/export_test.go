@@ -52,6 +52,7 @@ func TestImportAndExportKeepEveryKindOfContent(t *testing.T) {
 }
 
 func TestImportWritesNothingOfABadFileOrInADryRun(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	_, said := piped(t, c, 2, "key;value\na;1\n;2\n", "import orders -")
 	if !strings.Contains(said, "line 3: the key is empty") || !strings.Contains(said, "nothing was written") {
@@ -69,6 +70,7 @@ func TestImportWritesNothingOfABadFileOrInADryRun(t *testing.T) {
 }
 
 func TestImportCountsSkippedLinesAndRepeatedKeys(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	const file, line = "Prices\na\t1\nkey\tvalue\n\nb\t2\na\t\"3\"\n", "import orders - --skip-lines 1 --no-quotes"
 	said, _ := piped(t, c, 0, file, line)

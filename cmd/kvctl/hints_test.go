@@ -13,6 +13,7 @@ import (
 )
 
 func TestDashAsAValueIsStoredWithAWarningIfThereIsInput(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	for _, step := range [][2]string{{"put orders/k -", "--file -"}, {"cas orders/k - -", "$(cat)"}} {
 		if _, said := piped(t, c, 0, "new", step[0]); !strings.Contains(said, step[1]) {

@@ -164,6 +164,7 @@ func runLabText(t *testing.T, text string, args ...string) (status int, stdout, 
 }
 
 func TestLessonIsToldAsAStory(t *testing.T) {
+	t.Parallel()
 	status, stdout, stderr := runLabText(t, staleLesson, "run", "--report", t.TempDir())
 	if got := regexp.MustCompile(`\([\d.]+m?s\)`).ReplaceAllString(stdout, "(T)"); status != 0 || got != staleStory || strings.Contains(stderr, "checkers") {
 		t.Errorf("status %d\n%s%s", status, stdout, stderr)
@@ -171,6 +172,7 @@ func TestLessonIsToldAsAStory(t *testing.T) {
 }
 
 func TestStoryHasReachAndSourcesButNoSetUp(t *testing.T) {
+	t.Parallel()
 	const want = `t
   d
   Ada reaches only n1.
@@ -244,6 +246,7 @@ func TestAnswerKeyWithoutIfOnlyGetsAWarning(t *testing.T) {
 }
 
 func TestLabListShowsGroups(t *testing.T) {
+	t.Parallel()
 	a, stdout, _ := quiet(nil)
 	status := a.execute(t.Context(), []string{"lab", "list"})
 	if want := regexp.MustCompile(`(?s)^NAME +STEPS +TITLE +TAGS +GROUP\ncap .* Main path\n.* More\n.* Operations\n$`); status != 0 || !want.MatchString(stdout.String()) {

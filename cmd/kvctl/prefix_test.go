@@ -56,6 +56,7 @@ func TestStarIsAKeyAndIsNamed(t *testing.T) {
 }
 
 func TestDeleteSaysThatTheKeyWasAbsent(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	kvctl(t, c, 0, "keyspace", "create", "carts", "--mode", "ap")
 	for _, key := range []string{"orders/k", "carts/k"} {

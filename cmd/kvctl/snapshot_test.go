@@ -48,6 +48,7 @@ func TestSnapshotUsesStandardStreamsForADash(t *testing.T) {
 }
 
 func TestFileOfAnotherCommandIsRecognized(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	kvctl(t, c, 0, "put", "orders/1", "paid")
 	files := map[string]string{"gunzip": "\x1f\x8b\x08\x00", "zstd -dc": "\x28\xb5\x2f\xfd\x00"} // by the command that reads them

@@ -11,6 +11,7 @@ import (
 )
 
 func TestTTLCommands(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	for _, step := range []struct {
 		line   string // with _ for a space within a word

@@ -3,6 +3,7 @@ package main
 import "testing"
 
 func TestPrefixIsCopiedBackFromABackup(t *testing.T) {
+	t.Parallel()
 	c := inMemory(t, 1)
 	run := func(stdin, line string) string {
 		t.Helper()

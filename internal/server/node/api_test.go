@@ -46,6 +46,7 @@ func sendToAPI(t *testing.T, n *node.Node, token, method, path, sent string) (in
 }
 
 func TestAPIDoesOnlyWhatItsUserMay(t *testing.T) {
+	t.Parallel()
 	p := pagetest.Start(t)
 	ctx, root := t.Context(), p.As("root", false)
 	_, err := root.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})

@@ -29,6 +29,7 @@ func withCerts(t *testing.T, ca, name string, disk vfs.FS, join ...string) node.
 }
 
 func TestNodeBelongsToTheClusterOfItsCertificate(t *testing.T) {
+	t.Parallel()
 	ca, other, disk := t.TempDir(), t.TempDir(), vfs.NewMem()
 	if err := errors.Join(certs.CreateCA(ca), certs.CreateCA(other)); err != nil {
 		t.Fatal(err)

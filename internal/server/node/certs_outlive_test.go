@@ -95,6 +95,7 @@ func TestRemovedNodeHasNoRights(t *testing.T) {
 // Many CAs repeat the common name as a DNS name. The certificate is only for clients, and so is that of the
 // user alice for link.identityOf.
 func TestClientCertificateWithADNSNameIsNoNode(t *testing.T) {
+	t.Parallel()
 	r := startSecured(t, "n1")
 	ctx, root := t.Context(), r.admin("root")
 	_, err := root.SetUser(ctx, &kvpb.SetUserRequest{Name: "alice"}) // without rights

@@ -97,6 +97,7 @@ func TestGossipKeysAreReplacedWhileNodesRun(t *testing.T) {
 // A node with certificates tells a client without them what it needs, and serves it only if the
 // configuration says so.
 func TestClientWithoutCertificatesIsToldWhatItNeeds(t *testing.T) {
+	t.Parallel()
 	ca := t.TempDir()
 	if err := certs.CreateCA(ca); err != nil {
 		t.Fatal(err)

@@ -36,6 +36,7 @@ func TestGossipKeyIsReplacedByRotation(t *testing.T) {
 }
 
 func TestNodeThatReachesNobodyUsesItsLastGossipKeys(t *testing.T) {
+	t.Parallel()
 	r := startSecured(t, "n1", "n2")
 	before := r.keys()
 	r.stop("n2")

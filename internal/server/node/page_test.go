@@ -121,6 +121,7 @@ func TestPageDoesOnlyWhatItsUserMay(t *testing.T) {
 
 // A token that was revoked, because others know it, leaves no open page.
 func TestPageEndsWithTheTokenThatOpenedIt(t *testing.T) {
+	t.Parallel()
 	p := pagetest.Start(t)
 	ctx, root := t.Context(), p.As("root", false)
 	if _, err := root.SetUser(ctx, &kvpb.SetUserRequest{Name: "root"}); err != nil {
@@ -159,6 +160,7 @@ func TestPageEndsWithTheTokenThatOpenedIt(t *testing.T) {
 }
 
 func TestPageWithoutCertificatesIsOpen(t *testing.T) {
+	t.Parallel()
 	cfg := onDisk(t, "n1", t.TempDir())
 	cfg.Network.Web = "127.0.0.1:0"
 	n, stop := run(t, cfg)
@@ -176,6 +178,7 @@ func TestPageWithoutCertificatesIsOpen(t *testing.T) {
 }
 
 func TestNodeWithoutPageSaysSo(t *testing.T) {
+	t.Parallel()
 	n, stop := run(t, onDisk(t, "n1", t.TempDir()))
 	<-n.Ready()
 	_, err := n.Admin().OpenPage(t.Context(), &kvpb.OpenPageRequest{})

@@ -13,6 +13,7 @@ import (
 )
 
 func TestRedisScriptsHaveTheRightsOfTheirCaller(t *testing.T) {
+	t.Parallel()
 	c := startSecured(t, "n1")
 	ctx, root := t.Context(), c.admin("root")
 	_, err := root.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})

@@ -29,6 +29,7 @@ func (r *secured) redisClient(name string) func(command string) string {
 }
 
 func TestRedisClientReachesOnlyWhatItsUserMay(t *testing.T) {
+	t.Parallel()
 	c := startSecured(t, "n1")
 	ctx, root := t.Context(), c.admin("root")
 	_, err := root.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})

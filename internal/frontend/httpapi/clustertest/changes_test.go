@@ -7,6 +7,7 @@ import (
 )
 
 func TestKeysEndWithTheirTTLOrLease(t *testing.T) {
+	t.Parallel()
 	a := start(t, 1)
 	const keys = "/keyspaces/orders/keys/"
 	stream := a.watch("n1", "/keyspaces/orders/watch?prefix=end/")
@@ -36,6 +37,7 @@ func TestKeysEndWithTheirTTLOrLease(t *testing.T) {
 }
 
 func TestSetsAndMapsChangeByMember(t *testing.T) {
+	t.Parallel()
 	a := start(t, 1)
 	const set, fields = "/keyspaces/tags/keys/k", "/keyspaces/profiles/keys/u1"
 	a.want(a.do(`{"add":"blue"}`, "POST", set), 200, `"found":false`)
@@ -56,6 +58,7 @@ func TestSetsAndMapsChangeByMember(t *testing.T) {
 
 // HEAD has the headers of a GET, and a GET of what a client has already answers 304.
 func TestUnchangedKeysAreNotSent(t *testing.T) {
+	t.Parallel()
 	a := start(t, 1)
 	const key = "/keyspaces/orders/keys/k"
 	a.want(a.do("", "HEAD", key), 404)

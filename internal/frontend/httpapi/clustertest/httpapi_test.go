@@ -41,7 +41,8 @@ func handlerOf(own *client.Client) http.Handler {
 func start(t *testing.T, nodes int) *api {
 	t.Helper()
 	a := &api{t: t, Cluster: clienttest.Start(t, clienttest.Config{Nodes: nodes}), urls: make(map[string]string)}
-	a.web = &http.Client{Transport: httpapitest.Transport(t, http.DefaultTransport)}
+	// Not http.DefaultTransport, whose connections are closed whenever any test closes a server.
+	a.web = &http.Client{Transport: httpapitest.Transport(t, new(http.Transport))}
 	for _, node := range a.Nodes() {
 		server := httptest.NewServer(handlerOf(a.At(node)))
 		t.Cleanup(func() { server.CloseClientConnections(); server.Close() })
@@ -142,6 +143,7 @@ func (a *api) want(got answer, status int, texts ...string) answer {
 }
 
 func TestKeysAreReadAndWritten(t *testing.T) {
+	t.Parallel()
 	a := start(t, 1)
 	const key = "/keyspaces/orders/keys/42"
 	put := a.want(a.do("paid", "PUT", key), 200, `"outcome":"ok"`, `"replaced":0`)
@@ -171,6 +173,7 @@ func TestKeysAreReadAndWritten(t *testing.T) {
 }
 
 func TestEachKeyHasItsOwnPath(t *testing.T) {
+	t.Parallel()
 	a := start(t, 1)
 	paths := map[string]string{
 		"a/b": "a/b", "a//b": "a//b", "a/": "a/", "/a": "/a", "..": "..", "a/../b": "a/../b", "%2e%2e/c": "../c", "./d": "./d",

@@ -53,6 +53,7 @@ func TestScanReturnsEachKeyOnceInPages(t *testing.T) {
 }
 
 func TestTransactionDoesOneOfTwoBranches(t *testing.T) {
+	t.Parallel()
 	a := start(t, 1)
 	const txn = `{"if":[{"key":"a","target":"version","relation":"=","number":0}],
 		"then":[{"op":"put","key":"a","value":"1"},{"op":"incr","key":"a","delta":4}],

@@ -22,6 +22,7 @@ func (a *api) wantTTL(key, value string, ttl time.Duration) {
 }
 
 func TestTTLs(t *testing.T) {
+	t.Parallel()
 	a := start(t, 1)
 	for name, test := range map[string]func(*api){
 		"change without the value": ttlsChangeWithoutTheValue,

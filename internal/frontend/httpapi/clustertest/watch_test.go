@@ -125,6 +125,7 @@ func TestWatchRefusesTheIDOfADeletedKeyspace(t *testing.T) {
 }
 
 func TestWatchShowsDeletesAndOldChanges(t *testing.T) {
+	t.Parallel()
 	a := start(t, 1)
 	for _, keyspace := range []string{"orders", "carts"} {
 		key := "/keyspaces/" + keyspace + "/keys/a/b"

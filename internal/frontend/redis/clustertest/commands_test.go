@@ -15,6 +15,7 @@ import (
 )
 
 func TestCommandsOfACPKeyspace(t *testing.T) {
+	t.Parallel()
 	c := start(t, 2)
 	r := c.connect(t, 1)
 	r.check([][2]string{
@@ -77,6 +78,7 @@ func TestWriteThatMayBeAppliedIsUnknown(t *testing.T) {
 }
 
 func TestConnectionCommands(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	r := c.connect(t, 0)
 	r.check([][2]string{
@@ -97,6 +99,7 @@ func TestConnectionCommands(t *testing.T) {
 }
 
 func TestTransactionIsDoneWholeOrNotAtAll(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	r, other := c.connect(t, 0), c.connect(t, 0)
 	r.check([][2]string{
@@ -121,6 +124,7 @@ func TestTransactionIsDoneWholeOrNotAtAll(t *testing.T) {
 }
 
 func TestTransactionWithAValueAboveTheLimitIsAborted(t *testing.T) {
+	t.Parallel()
 	r := start(t, 1).connect(t, 0, "SET {t}draft kept", "MULTI")
 	r.Send(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$4\r\n{t}b\r\n$%d\r\n%s\r\n", store.MaxValue+1, strings.Repeat("x", store.MaxValue+1)))
 	if got := r.Answer(); !strings.HasPrefix(got, "-ERR TooLarge") {
@@ -130,6 +134,7 @@ func TestTransactionWithAValueAboveTheLimitIsAborted(t *testing.T) {
 }
 
 func TestTTLsInTransactionsLeaveNoLeases(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	r := c.connect(t, 0)
 	for range 3 {
@@ -143,6 +148,7 @@ func TestTTLsInTransactionsLeaveNoLeases(t *testing.T) {
 }
 
 func TestMSetTakesAThousandKeys(t *testing.T) {
+	t.Parallel()
 	linktest.Bulk(t)
 	r := start(t, 1).connect(t, 0)
 	pairs := func(prefix string, n int) (out string) {
@@ -159,6 +165,7 @@ func TestMSetTakesAThousandKeys(t *testing.T) {
 }
 
 func TestKeysWithSiblingsAreSetAndDeleted(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "notes", Mode: "ap", Conflict: "siblings"})
 	notes, r := c.goClient(t).Keyspace("notes"), c.connect(t, 0, "SELECT notes")
@@ -190,6 +197,7 @@ func TestKeyWithLargeSiblingsIsReplaced(t *testing.T) {
 }
 
 func TestDocsListAllCommands(t *testing.T) {
+	t.Parallel()
 	var served []string
 	for _, c := range start(t, 1).connect(t, 0).Ask("COMMAND").Items {
 		if name := strings.ToUpper(c.Items[0].Text); name != "POST" && name != "HOST:" { // these end a request of HTTP

@@ -14,6 +14,7 @@ import (
 )
 
 func TestScriptReleasesOnlyItsOwnLock(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	r, other := c.connect(t, 0, "SET lock mine NX PX 100000"), c.connect(t, 0)
 	sha := r.Do("SCRIPT LOAD " + strconv.Quote(redistest.ReleaseLock))
@@ -24,12 +25,14 @@ func TestScriptReleasesOnlyItsOwnLock(t *testing.T) {
 
 // The rate limiters of the Python library limits are reset in this way.
 func TestScriptDeletesTheKeysOfAPattern(t *testing.T) {
+	t.Parallel()
 	const reset = `local keys = redis.call('KEYS', KEYS[1]) return {redis.call('DEL', unpack(keys)), #redis.call('KEYS', KEYS[1])}`
 	r := start(t, 1).connect(t, 0, "MSET {t}hits:1 1 {t}hits:2 2 {t}other 3")
 	r.check([][2]string{{redistest.Eval(reset, "1 {t}hits:*"), "[:2 :0]"}, {"KEYS *", "[{t}other]"}}...)
 }
 
 func TestFailedScriptWritesNothing(t *testing.T) {
+	t.Parallel()
 	r := start(t, 1).connect(t, 0, "SET {t}a old EX 100", "SET {t}text x")
 	for rest, want := range map[string]string{
 		`error('no')`:                                                            "-ERR user_script:1: no script: …",

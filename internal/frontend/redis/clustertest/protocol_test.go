@@ -21,6 +21,7 @@ import (
 
 // The answers are those of Redis 7.0.15 to the same bytes.
 func TestBadInputIsAnsweredAsByRedis(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	other := c.connect(t, 0, "SET a 1")
 	for sent, want := range map[string][]string{
@@ -87,6 +88,7 @@ func TestTooLargeCommandIsRefusedAndTheNextOneServed(t *testing.T) {
 }
 
 func TestPipelineIsAnsweredInOrder(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	for _, keyspace := range []string{"orders", "carts"} {
 		r := c.connect(t, 0, "SELECT "+keyspace)
@@ -137,6 +139,7 @@ func (c *cluster) serve(t *testing.T, act func(context.Context) (context.Context
 
 // Commands wait in act until as many are in progress as the test says.
 func TestPipelineRunsIndependentCommandsTogether(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	const together = 50
 	var waiting atomic.Int32
@@ -170,6 +173,7 @@ func TestPipelineRunsIndependentCommandsTogether(t *testing.T) {
 
 // So the limits for a host apply to each client, and not to all of a node together.
 func TestCommandsAreSentForTheHostOfTheClient(t *testing.T) {
+	t.Parallel()
 	host := make(chan string, 1)
 	dial(t, start(t, 1).serve(t, func(ctx context.Context) (context.Context, error) {
 		host <- protocol.HostOf(ctx)
@@ -181,6 +185,7 @@ func TestCommandsAreSentForTheHostOfTheClient(t *testing.T) {
 }
 
 func TestPanicEndsOneCommand(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	var panics atomic.Bool
 	r := dial(t, c.serve(t, func(ctx context.Context) (context.Context, error) {

@@ -11,6 +11,7 @@ import (
 )
 
 func TestScanGoesOnAtAnyConnection(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	r := c.connect(t, 0)
 	var want []string
@@ -41,6 +42,7 @@ func TestScanGoesOnAtAnyConnection(t *testing.T) {
 }
 
 func TestLongestKeyIsScannedPast(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	long := strings.Repeat("k", store.MaxKey)
 	r := c.connect(t, 0, "SET "+long+" v", "SET z v")
@@ -79,6 +81,7 @@ func TestScanLeavesTheViewsOfOthers(t *testing.T) {
 }
 
 func TestKeysAndFlushDBCoverAllGroups(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	for _, name := range []string{"orders", "carts"} {
 		r := c.connect(t, 0, "SELECT "+name, `SET "\x00" v`, "SET a1 v EX 100", "SET a2 v", "SET b1 v", "SET {t}1 v", "SET é v", "SET \ud7ff v", "SET \U0010ffff v")

@@ -21,6 +21,7 @@ func (c *client) exec(commands ...string) string {
 }
 
 func TestWatchSeesEveryWriteOfAnAbsentKey(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	r, other := c.connect(t, 0), c.connect(t, 0)
 	transactions := [][]string{
@@ -67,6 +68,7 @@ func TestWatchSeesEveryWriteOfAnAbsentKey(t *testing.T) {
 }
 
 func TestWatchSeesWhatItsConnectionReadsBeforeAnUpgrade(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1, func(cfg *node.Config) { cfg.OldFormat = true })
 	r, other := c.connect(t, 0), c.connect(t, 0)
 	for _, read := range []string{"GET k", "MGET k", "EXISTS k", "TYPE k", "TTL k"} {
@@ -86,6 +88,7 @@ func TestWatchSeesWhatItsConnectionReadsBeforeAnUpgrade(t *testing.T) {
 }
 
 func TestUnwatchForgetsTheKeys(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	r := c.connect(t, 0, "WATCH k")
 	c.connect(t, 0, "SET k 1")
