@@ -195,7 +195,7 @@ type (
 	faults = []string
 )
 
-const fixedRights = "no user loses a right or a token during a run"
+const fixedRights = "no user loses a permission or a token during a run"
 
 // Missed lists the planted bugs that no plan catches.
 var Missed = []Unseen{

@@ -21,7 +21,7 @@ func TestHonestClusterWithTTLsPasses(t *testing.T) {
 			c.ttls, c.views = true, seed%2 == 0
 			text := c.watchedOrNot(60 + int(seed)%240)
 			for _, res := range Run(checktest.Script(t, mode, text), zero()).Checkers {
-				none := res.Name == "ttl" && strings.Contains(res.Sentence, "no key was seen")
+				none := res.Name == "ttl" && strings.Contains(res.Sentence, "no read found an expired key")
 				if res.Verdict != Pass && !none {
 					t.Fatalf("%s, seed %d: %+v\n%s", mode, seed, res, text)
 				}

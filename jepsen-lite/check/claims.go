@@ -34,7 +34,7 @@ var weakerClaims = map[string]string{"linearizable": "sequential", "strict-seria
 func WithoutRealTime(name string) Result { return publish(name, "", withoutRealTime(name)) }
 
 func withoutRealTime(name string) verdict.Result {
-	res := verdict.Result{Verdict: verdict.Unknown, Sentence: "the history orders only the operations of each session; record the order of all requests and answers"}
+	res := verdict.Result{Verdict: verdict.Unknown, Sentence: "the history orders only the operations of each session; record the order of all requests and responses"}
 	if weaker := weakerClaims[name]; weaker != "" {
 		res.Sentence += fmt.Sprintf(", or use --claim %s, which needs no more", weaker)
 	}

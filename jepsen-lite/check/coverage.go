@@ -149,7 +149,7 @@ func withoutModel(r *record.Record, op *history.Op) string {
 		return "txn that appends in its else"
 	}
 	if _, _, answered := op.Branch(); op.OK() && !answered {
-		return "txn whose answer lacks held or does not match its steps"
+		return "txn whose response lacks held or does not match its steps"
 	}
 	return ""
 }
@@ -179,7 +179,7 @@ func (c *coverage) whyUnjudged(op *history.Op) string {
 	judged := c.judged(op)
 	switch {
 	case judged && op.Kind == history.Get && !record.IsTyped(op) && record.Level(op) == "bounded" && causal.MustShow(op) == nil:
-		return "get at level bounded without a valid bound: its staleness was not judged"
+		return "get at level bounded without a valid bound: its staleness was not checked"
 	case judged:
 		return ""
 	case op.Kind != history.Get:
@@ -243,7 +243,7 @@ func (s *skipCounter) add(op *history.Op, reason string) {
 		return
 	}
 	if _, known := s.index[reason]; !known && len(s.list) >= maxReasons {
-		reason = "other operations that were not judged"
+		reason = "other operations that were not checked"
 	}
 	if _, known := s.index[reason]; !known {
 		s.index[reason] = len(s.list)

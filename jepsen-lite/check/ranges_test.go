@@ -23,7 +23,7 @@ func TestRangesOnCP(t *testing.T) {
 		{"count", "cp", "linearizable", puts + "b 7-8 count - prefix=d/ rev=3 count=2", Pass, ""},
 		{"count is too low", "cp", "scan", puts + "b 7-8 count - prefix=d/ rev=3 count=1", Fail, "at least 2"},
 		{"count is too high", "cp", "scan", puts + "b 7-8 count - prefix=d/ rev=3 count=3", Fail, "at most 2"},
-		{"count is stale", "cp", "versions", puts + "b 7-8 count - prefix=d/ rev=1 count=1", Fail, "had ended before"},
+		{"count is stale", "cp", "versions", puts + "b 7-8 count - prefix=d/ rev=1 count=1", Fail, "had completed earlier"},
 		{"count after an unknown put", "cp", "scan", puts + "a 7-? put d/3 u\nb 8-9 count - prefix=d/ rev=4 count=3", Pass, ""},
 		{"count after an unknown delete", "cp", "scan", unknown + "b 8-9 count - prefix=d/ rev=4 count=0", Pass, ""},
 

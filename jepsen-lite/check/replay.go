@@ -76,7 +76,7 @@ func Replay(h *history.History, o Options) Report {
 	var first []Result
 	if options := describeOptions(used); options != "" {
 		first = append(first, Result{
-			Name: recordName, Claim: "the history is judged as before", Verdict: Pass,
+			Name: recordName, Claim: "the history is checked with its recorded options", Verdict: Pass,
 			Sentence: printable("as recorded with the history: " + options), Witness: []int64{},
 		})
 	}

@@ -89,12 +89,12 @@ func TestRestores(t *testing.T) {
 			ks restore 10-20 1>100 copied=5
 			a 21-22 put x 2 rev=101 group=7/0 role=leader term=2 served_by=n2`, Pass, ""},
 
-		{"revisions grow", "restore", setBack + `a 21-22 put x 3 rev=101`, Pass, "took 1 acknowledged writes back"},
+		{"revisions grow", "restore", setBack + `a 21-22 put x 3 rev=101`, Pass, "rolled back 1 acknowledged writes"},
 		{"announced revision was used", "restore", `
 			a 1-2 put x 1 rev=5
-			ks restore 10-20 1>2`, Fail, "numbers are used again"},
+			ks restore 10-20 1>2`, Fail, "revisions are reused"},
 		{"same revision announced twice", "restore", setBack + `ks restore 30-40 1>100`, Fail, "had reached 100"},
-		{"old revision afterwards", "restore", setBack + `a 21-22 put x 3 rev=2`, Fail, "has gone on at 100"},
+		{"old revision afterwards", "restore", setBack + `a 21-22 put x 3 rev=2`, Fail, "has continued at 100"},
 		{"no timelines with an old revision", "linearizable", setBack + `a 21-22 put x 3 rev=2`, Invalid, "used again"},
 		{"old revision of a replica that lags", "restore", setBack + `a 21-22 scan - level=causal rev=2`, Pass, ""},
 		{"fence grows", "restore", locked + `b 21-22 lock l fence=101`, Pass, ""},
@@ -108,10 +108,10 @@ func TestRestores(t *testing.T) {
 		{"restored holder writes after the next", "lock", locked + `
 			b 21-22 lock k fence=102
 			b 23-24 put x 1 lock=k fence=102 rev=103
-			a 25-26 put x 2 lock=k fence=1 rev=104`, Fail, "fence 1"},
+			a 25-26 put x 2 lock=k fence=1 rev=104`, Fail, "fencing token 1"},
 
 		{"holder notices", "restore", locked + `a 5-5000 hold l fence=2`, Pass, ""},
-		{"holder does not notice", "restore", locked + `a 5-5100 hold l fence=2`, Fail, "was not told"},
+		{"holder does not notice", "restore", locked + `a 5-5100 hold l fence=2`, Fail, "was not notified"},
 		{"holder of a kept lock", "restore", locked + `a 5-9000 hold k fence=1`, Pass, ""},
 		{"watch ends at a loss", "restore", setBack + `
 			w 5-30 watch! - call{"from":2} code=Compacted
@@ -130,7 +130,7 @@ func TestRestores(t *testing.T) {
 			a 22-23 put x 3 rev=101 replaced=1
 			w told 24 of 4 {"revision":101}`, Fail, "did not report"},
 		{"client is refused for a while", "restore", setBack + refusals(19), Pass, ""},
-		{"client is refused for good", "restore", setBack + refusals(20), Fail, "has not gone on"},
+		{"client is refused for good", "restore", setBack + refusals(20), Fail, "did not recover"},
 
 		{"unknown outcome", "linearizable", "a 1-2 put x 1 rev=1\nks restore 10-20", Invalid, "is unknown"},
 		{"no revisions", "linearizable", setBack + `a 21-22 get x 1`, Invalid, "has no revision"},

@@ -448,7 +448,7 @@ func TestTooLittleIsInvalid(t *testing.T) {
 	} {
 		rep := Run(checktest.Script(t, "cp", text), Options{Claims: []string{checker}})
 		for _, r := range rep.Checkers {
-			if r.Name == checker && (r.Verdict != Invalid || !strings.Contains(r.Sentence, "too little")) {
+			if r.Name == checker && (r.Verdict != Invalid || !strings.Contains(r.Sentence, "not enough data")) {
 				t.Errorf("%s: %s %s", checker, r.Verdict, r.Sentence)
 			}
 		}

@@ -37,14 +37,14 @@ func TestRights(t *testing.T) {
 			m 2-5 lease-revoke - lease=7`, Fail, []int64{1, 2}, "lease-revoke of lease 7, which client 1 got for ks/x, was served"},
 		{"lease of an unanswered put kept alive", `
 			a 1-? put x 1 ttl_ms=1000
-			m 2-5 lease-keepalive - lease=7`, Fail, []int64{2}, "client 9 has no right"},
+			m 2-5 lease-keepalive - lease=7`, Fail, []int64{2}, "client 9 has no permission"},
 		{"key read", `m 1-2 get x nil`, Fail, []int64{1}, "get of ks/x was served"},
 		{"value shown by a conflict", `
 			a 1-2 put x 1
 			m 3-4 cas! x 5 6 saw 1`, Fail, []int64{2}, "cas of ks/x was served"},
 		{"denied put read", `
 			m 1-2 put! x 2 code=Denied
-			a 3-4 get x 2`, Fail, []int64{1, 2}, "client 9 had no right to write"},
+			a 3-4 get x 2`, Fail, []int64{1, 2}, "client 9 had no permission to write"},
 		{"unanswered txn on a replica", `
 			m 1-? txn - call{"then":[{"op":"put","key":"x","value":"2"}]}
 			n1 dump x 2

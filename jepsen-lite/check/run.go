@@ -31,7 +31,7 @@ type checker struct {
 var checkers = []checker{
 	{"outcomes", "no operation saw a value that was never written, or whose write failed", floor{}, always, (*suite).outcomes},
 	{"versions", "a revision or dot identifies one write, and revisions are the order of a key", floor{}, always, (*suite).versions},
-	{"linearizable", "on cp, every operation takes effect at one instant between call and answer", floorRegister, (*suite).promisesStrong, byLinear((*linear.Checker).Linearizable)},
+	{"linearizable", "on cp, every operation takes effect at one instant between its request and its response", floorRegister, (*suite).promisesStrong, byLinear((*linear.Checker).Linearizable)},
 	{"sequential", "on a cp keyspace of one group, one order of all operations explains what every session saw", floorSessions, (*suite).hasSequential, byLinear((*linear.Checker).Sequential)},
 	{"causal", "every write a session made or read, and what it depended on, is visible to it", floorSessions, (*suite).asksCausal, byCausal((*causal.Checker).Causal)},
 	{"causal-convergence", "on lww, all sessions agree on one order of concurrent writes", floorSessions, (*suite).hasLWW, byCausal((*causal.Checker).Convergence)},
@@ -49,22 +49,22 @@ var checkers = []checker{
 	{"bank", "every view of the accounts has the same total, and none is overdrawn", floorFew, (*suite).hasBanks, onRecord(audit.Bank)},
 	{"scan", "all pages of a scan show the state at one revision, on ap at one vector", floorFew, (*suite).hasScans, (*suite).scan},
 	{"watch", "a watch reports every change of its keys once and in order, on ap after its causes, and all changes of a revision together", floorFew, (*suite).hasWatches, (*suite).watch},
-	{"lock", "fences grow from holder to holder, and no write with an old fence succeeds", floorFew, (*suite).hasLocks, onRecord(audit.Lock)},
-	{"exclusion", "a lock without fences has one holder until it is released or its TTL ends", floorFew, (*suite).hasTimedLocks, onRecord(audit.Exclusion)},
-	{"ttl", "a key exists until its TTL has ended, and then stays absent", floorFew, (*suite).hasTTLs, (*suite).ttl},
-	{"rights", "a request that its user has no right to is refused and changes nothing", floorFew, (*suite).hasForbidden, onWhole(audit.Rights)},
+	{"lock", "fencing tokens increase with each holder, and no write with a stale token succeeds", floorFew, (*suite).hasLocks, onRecord(audit.Lock)},
+	{"exclusion", "a lock without fencing tokens has one holder until it is released or expires", floorFew, (*suite).hasTimedLocks, onRecord(audit.Exclusion)},
+	{"ttl", "a key exists until it expires, and then stays absent", floorFew, (*suite).hasTTLs, (*suite).ttl},
+	{"rights", "an unauthorized request is rejected and changes nothing", floorFew, (*suite).hasForbidden, onWhole(audit.Rights)},
 	{"staleness", "a bounded read shows what was acknowledged before its bound, a quorum read what a majority held", floorFew, (*suite).hasBounds, byCausal((*causal.Checker).Staleness)},
-	{"levels", "no read is served below the level it asked for, and every answer says which it was", floorFew, (*suite).hasLevels, onRecord(audit.Levels)},
+	{"levels", "no read is served below the level it asked for, and every response reports its level", floorFew, (*suite).hasLevels, onRecord(audit.Levels)},
 	{"counter", "a counter is the sum of its increments, each counted once, less those that a delete had seen", floorTypes, (*suite).hasCounters, onDurable(crdt.Counters)},
 	{"set", "a set has every member that was added and not removed, and no other", floorTypes, (*suite).hasSets, onDurable(crdt.Sets)},
 	{"map", "a map has every field that was put and not removed, and no other", floorTypes, (*suite).hasMaps, onDurable(crdt.Maps)},
 	{"raft", "one node leads a group in a term", floorFew, (*suite).hasLeaders, onRecord(audit.Raft)},
-	{"convergence", "after the heal all replicas hold and serve the same", floorFew, (*suite).hasDump, onDumps((*replicas.Checker).Convergence)},
-	{"durability", "no acknowledged value is gone after the heal", floorFew, (*suite).hasDurableData, onDumps((*replicas.Checker).Durability)},
+	{"convergence", "after the heal all replicas store and serve identical data", floorFew, (*suite).hasDump, onDumps((*replicas.Checker).Convergence)},
+	{"durability", "no acknowledged value is missing after the heal", floorFew, (*suite).hasDurableData, onDumps((*replicas.Checker).Durability)},
 	{"resurrection", "no deleted value is present after the heal", floorFew, (*suite).hasDeletes, onDumps((*replicas.Checker).Resurrection)},
-	{"siblings", "of concurrent writes on a siblings keyspace none is dropped for another", floorFew, (*suite).hasSiblings, onDumps((*replicas.Checker).Siblings)},
-	{"restore", "after a restore or a recovery no revision or fence is used again, the restored values are served, and watches and holders of locks notice it", floorFew, (*suite).hasRestores, (*suite).restore},
-	{"availability", "each side of a cut serves what it can and no more, and after the heal everything is served again", floor{}, (*suite).owesAvailability, onWhole(timing.Availability)},
+	{"siblings", "a siblings keyspace keeps all concurrent writes", floorFew, (*suite).hasSiblings, onDumps((*replicas.Checker).Siblings)},
+	{"restore", "after a restore or a recovery no revision or fencing token is reused, the restored values are served, and watches and lock holders are notified", floorFew, (*suite).hasRestores, (*suite).restore},
+	{"availability", "each side of a partition serves exactly the requests that it may, and all requests succeed after the heal", floor{}, (*suite).owesAvailability, onWhole(timing.Availability)},
 	{"liveness", "after a grace period, every call succeeds that the network allows, and every write reaches the connected replicas, watches and mirrors", floorFew, (*suite).hasLiveness, (*suite).liveness},
 }
 
@@ -91,7 +91,7 @@ func Run(h *history.History, o Options) Report {
 func guarded(judge func() Report) (rep Report) {
 	defer func() {
 		if p := recover(); p != nil {
-			rep = Reject(fmt.Errorf("judging it crashed: %v at %s", p, panicLocation(debug.Stack())))
+			rep = Reject(fmt.Errorf("the check crashed: %v at %s", p, panicLocation(debug.Stack())))
 			rep.Verdict, rep.Checkers[0].Verdict = Unknown, Unknown
 		}
 	}()
@@ -206,7 +206,7 @@ func (c checker) run(s *suite, o Options) (res verdict.Result) {
 	}
 	if miss := f.missed(res.Compared); miss != "" && res.Verdict == verdict.Pass {
 		res.Verdict = verdict.Invalid
-		res.Sentence = "too little to judge by: " + miss
+		res.Sentence = "not enough data: " + miss
 	}
 	return res
 }

@@ -133,7 +133,7 @@ func TestRestoresOfAP(t *testing.T) {
 			n1 line 7000 {"type":"fault","fault":"kill","phase":"begin"}
 			n1 line 8900 {"type":"fault","fault":"kill","phase":"end"}`, Pass, ""},
 		{"watch goes on", "lww", "restore", emptied + watch("9-30 watch", "") +
-			`w told 23 of 4 {"revision":1,"vector":"q:1","events":[{"key":"x","dot":"q:1","values":["3"]}]}`, Fail, "went on without an error"},
+			`w told 23 of 4 {"revision":1,"vector":"q:1","events":[{"key":"x","dot":"q:1","values":["3"]}]}`, Fail, "continued without an error"},
 	})
 }
 

@@ -147,9 +147,9 @@ func (s *suite) scan() verdict.Result {
 	case v != nil:
 		return v.Result("vectors").With(c)
 	case ap > 0 && ap == c.Ops:
-		return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "vectors", Sentence: fmt.Sprintf("%d scans, each a causal cut, and what the writes of its vector leave; %d items of others' writes", ap, c.ReadsOfOthers)}
+		return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "vectors", Sentence: fmt.Sprintf("%d scans, each a causally consistent snapshot at its version vector; %d items written by others", ap, c.ReadsOfOthers)}
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "revisions", Sentence: fmt.Sprintf("%d scans, each the state at one revision or vector; %d items of others' writes", c.Ops, c.ReadsOfOthers)}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "revisions", Sentence: fmt.Sprintf("%d scans, each the state at one revision or vector; %d items written by others", c.Ops, c.ReadsOfOthers)}
 }
 
 // watch checks the watches of cp by their revisions, and those of ap by their vectors.

@@ -84,7 +84,7 @@ func TestCounterIsWhatItsIncrementsComeTo(t *testing.T) {
 			a 3-4 delete x d1
 			n1 sum x 5
 			n1 end`, Fail},
-		"what is no number": {`
+		"a value that is not a number": {`
 			a 1-2 incr x 5 sum=5
 			n1 sum x five
 			n1 end`, Fail},

@@ -61,7 +61,7 @@ func judge(recorded, dir string, began time.Time, problems []string) (result, er
 	case len(problems) == 0:
 		return result{}, err
 	default: // its claims are not known, so the history is only kept
-		run = report.Run{Title: "a run that did not end", Status: report.Failed, History: filepath.Join(dir, historyFile)}
+		run = report.Run{Title: "a run that did not finish", Status: report.Failed, History: filepath.Join(dir, historyFile)}
 		if err := os.WriteFile(run.History, lines, 0o644); err != nil {
 			return result{}, err
 		}

@@ -125,7 +125,7 @@ func parse(args []string, help io.Writer) (options, error) {
 	f.StringVar(&o.bug, "bug", "", "switch on this planted bug of kvctl check bugs --list")
 	f.Int64Var(&o.seed, "seed", 1, "the first seed")
 	f.Int64Var(&o.seeds, "seeds", 1, "the number of seeds; stops at the first failure")
-	f.BoolVar(&o.keepGoing, "keep-going", false, "go on after a seed that fails")
+	f.BoolVar(&o.keepGoing, "keep-going", false, "continue after a seed fails")
 	f.BoolVar(&o.logs, "logs", false, "show the logs of the nodes, which are also in "+logFile+" of the report")
 	f.StringVar(&o.report, "report", "report", "directory for the report")
 	f.DurationVar(&o.timeout, "timeout", time.Hour, "real time after which a run fails")

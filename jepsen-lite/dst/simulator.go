@@ -153,9 +153,9 @@ func (s *simulator) execute(ctx context.Context, seed int64, root, logPath strin
 	case ctx.Err() != nil:
 		return "", "", context.Cause(ctx)
 	case limited.Err() != nil:
-		exit = fmt.Sprintf("the run did not end within %v (--timeout); the end of %s shows where it was", s.timeout, logFile)
+		exit = fmt.Sprintf("the run did not finish within %v (--timeout); the end of %s shows where it was", s.timeout, logFile)
 	case errors.As(err, new(*exec.ExitError)):
-		exit = fmt.Sprintf("the program ended with %v; see %s", err, logFile)
+		exit = fmt.Sprintf("the program exited with %v; see %s", err, logFile)
 	case err != nil:
 		return "", "", err
 	}

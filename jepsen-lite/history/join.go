@@ -122,7 +122,7 @@ func (h *History) joinFault(at entry, f *Fault) {
 	case match != nil:
 		match.End, match.Stop, match.Since, match.Until = at.seq, at.t, f.Since, f.Until
 	case f.Name == judgementFault:
-		h.skip("a record of how the history was judged that does not fit this file", 1, int(at.line))
+		h.skip("recorded checker options that do not match this file", 1, int(at.line))
 	default:
 		h.skip("ends of faults that did not begin", 1, int(at.line))
 	}

@@ -46,7 +46,7 @@ func (p *parser) parse(line []byte) (Event, error) {
 		return Event{}, errors.New("seq or t_ns is negative")
 	}
 	if seq == Open {
-		return Event{}, fmt.Errorf("seq %d is reserved for operations without an answer", seq)
+		return Event{}, fmt.Errorf("seq %d is reserved for operations without a response", seq)
 	}
 	e := Event{Seq: seq, T: time.Duration(h.T), Type: h.Type, Call: call, Answer: answer, Line: line}
 	if h.Type == Invoke || h.Type == Complete || h.Type == WatchAt {

@@ -94,14 +94,14 @@ func (r *Restore) check() error {
 // String describes the restore in a sentence.
 func (r Restore) String() string {
 	if len(r.Groups) == 0 {
-		return r.Keyspace + " may have been set back"
+		return r.Keyspace + " may have been rolled back"
 	}
-	text := r.Keyspace + " was set back"
+	text := r.Keyspace + " was rolled back"
 	for _, g := range r.Groups {
 		if r.Mode == "ap" {
 			text += fmt.Sprintf("; group %d begins with %d values", g.Shard, len(g.Start().Values))
 		} else {
-			text += fmt.Sprintf("; group %d keeps revision %d and goes on at %d", g.Shard, g.Kept, g.Next)
+			text += fmt.Sprintf("; group %d keeps revision %d and continues at %d", g.Shard, g.Kept, g.Next)
 		}
 	}
 	return text

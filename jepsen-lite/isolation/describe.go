@@ -33,7 +33,7 @@ func (h *history) describeCycle(c []edge, l Level) *Anomaly {
 	for _, e := range c {
 		if w := h.replacedInRealTime(e); w != none && l == StrictSerializable {
 			a.Name = strings.TrimSuffix(a.Name, " in real time") + " in real time"
-			a.Sentence += fmt.Sprintf("; T%d read the write of T%d, which had ended when T%d began", h.txns[e.from].ID, h.txns[w].ID, h.txns[e.to].ID)
+			a.Sentence += fmt.Sprintf("; T%d read the write of T%d, which had completed when T%d began", h.txns[e.from].ID, h.txns[w].ID, h.txns[e.to].ID)
 		}
 	}
 	return a
@@ -104,7 +104,7 @@ func (h *history) reason(e edge) string {
 	from, to := h.txns[e.from].ID, h.txns[e.to].ID
 	switch e.why {
 	case rt:
-		return fmt.Sprintf("T%d had ended when T%d began", from, to)
+		return fmt.Sprintf("T%d had completed when T%d began", from, to)
 	case so:
 		return fmt.Sprintf("T%d came before T%d in session %s", from, to, Show(h.txns[e.from].Session))
 	}

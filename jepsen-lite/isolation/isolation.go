@@ -162,7 +162,7 @@ func (h *history) decide(level Level, timeout time.Duration) (*Anomaly, error) {
 	witness, a, ok := newProblem(h, g, level).solve(level, timeout)
 	switch {
 	case !ok:
-		return nil, &UndecidedError{fmt.Sprintf("no anomaly was found, but the search for an order of the writes did not end within %v", timeout)}
+		return nil, &UndecidedError{fmt.Sprintf("no anomaly was found, but the search for an order of the writes did not finish within %v", timeout)}
 	case a != nil:
 		return a, nil
 	}

@@ -103,7 +103,7 @@ func TestAnomaliesAreFoundAndExplained(t *testing.T) {
 		{"G2 (write skew)", Serializable, "T1 read nothing of y before T2 wrote 1, and T2 read nothing of x before T1 wrote 1", `
 			1 ok 1-5: read y, append x 1
 			2 ok 1-5: read x, append y 1`},
-		{"G-single (read skew) in real time", StrictSerializable, "T1 had ended when T2 began, and T2 read nothing of x before T1 wrote 1", `
+		{"G-single (read skew) in real time", StrictSerializable, "T1 had completed when T2 began, and T2 read nothing of x before T1 wrote 1", `
 			1 ok 1-2: append x 1
 			2 ok 3-4: read x`},
 		{"G-single (read skew) in real time", StrictSerializable, "", `

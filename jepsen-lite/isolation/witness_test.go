@@ -39,7 +39,7 @@ func TestAnomaliesWithoutKnownCycleAreExplained(t *testing.T) {
 			2 ok 3-6: write 0 8, write 1 9
 			3 ok 4-5: read 0 7, read 1 9`,
 			"G-single (read skew) in real time: no order explains the reads: T3 read 7 of key 0 before T2 wrote 8, and T2 wrote 9 to key 1 before T3 read 9; " +
-				"T3 read the write of T1, which had ended when T2 began"},
+				"T3 read the write of T1, which had completed when T2 began"},
 		{ReadCommitted, `
 			1 ok 1-2: read x 1, write x 1`,
 			"internal: T1 read 1 of x before it wrote that value"},
@@ -48,8 +48,8 @@ func TestAnomaliesWithoutKnownCycleAreExplained(t *testing.T) {
 			2 ok 2-4: write x 9
 			3 ok 5-6: read x 4
 			4 ok 7-8: read x 9`,
-			"no order of writes: T2 must have written x before T1, because otherwise T2 had ended when T3 began, and T3 read 4 of x before T2 wrote 9; " +
-				"T1 must have written x before T2, because otherwise T1 had ended when T4 began, and T4 read 9 of x before T1 wrote 4; " +
+			"no order of writes: T2 must have written x before T1, because otherwise T2 had completed when T3 began, and T3 read 4 of x before T2 wrote 9; " +
+				"T1 must have written x before T2, because otherwise T1 had completed when T4 began, and T4 read 9 of x before T1 wrote 4; " +
 				"but T2 wrote 9 to x before T1 wrote 4, and T1 wrote 4 to x before T2 wrote 9"},
 		{SnapshotIsolation, `
 			1 ok 1-2: write x 50, write y 50

@@ -211,7 +211,7 @@ func TestBadHistoriesNameTheLine(t *testing.T) {
 		good + `{:process}`:                                    "line 2: a map has a key without a value",
 		good + `{:name "x"}`:                                   "line 2: this is not an operation",
 		good + strings.Repeat("[", 200):                        "line 2: more than 100 collections are nested",
-		good + good:                                            "process 0 invokes :write before its :write of operation 0 has ended",
+		good + good:                                            "process 0 invokes :write before its :write of operation 0 has completed",
 		"":                                                     "it is empty",
 		"no operation":                                         "no line is an operation",
 		"x\n0 :invoke :read [\n":                               "line 2: the text ends within an element",

@@ -109,7 +109,7 @@ func (j *joiner) join(e *event) (err error) {
 	case c.open == nil && e.process != "" && e.stamp.behind(c.last) != "":
 		return fmt.Errorf("the %s of %s goes back; a file must hold one history, with the events of each process in order", e.stamp.behind(c.last), e.sender())
 	case e.kind == ":invoke" && c.open != nil:
-		return fmt.Errorf("%s invokes %s before its %s of operation %d has ended", e.sender(), excerpt(e.f), excerpt(c.open.f), c.open.id)
+		return fmt.Errorf("%s invokes %s before its %s of operation %d has completed", e.sender(), excerpt(e.f), excerpt(c.open.f), c.open.id)
 	case e.kind != ":invoke" && c.open == nil && j.hasRequests:
 		return withoutRequest(e)
 	}
@@ -130,7 +130,7 @@ func (j *joiner) join(e *event) (err error) {
 }
 
 func withoutRequest(e *event) error {
-	return fmt.Errorf("the answer %s %s of %s has no request", e.kind, excerpt(e.f), e.sender())
+	return fmt.Errorf("the response %s %s of %s has no request", e.kind, excerpt(e.f), e.sender())
 }
 
 // sender names the process of the event in an error message.
@@ -181,7 +181,7 @@ func (j *joiner) start(e *event) (*operation, error) {
 func (op *operation) complete(e *event, position int64) error {
 	switch {
 	case e.f != "" && e.f != op.f:
-		return fmt.Errorf("the answer is for %s, but the request at line %d is for %s", excerpt(e.f), op.line, excerpt(op.f))
+		return fmt.Errorf("the response is for %s, but the request at line %d is for %s", excerpt(e.f), op.line, excerpt(op.f))
 	case e.key != "" && e.key != op.key:
 		return op.otherKey(e.key)
 	case e.kind == ":info":
@@ -199,7 +199,7 @@ func (op *operation) complete(e *event, position int64) error {
 }
 
 func (op *operation) otherKey(key string) error {
-	return fmt.Errorf("the answer has the key %s, but the request at line %d does not", excerpt(key), op.line)
+	return fmt.Errorf("the response has the key %s, but the request at line %d does not", excerpt(key), op.line)
 }
 
 // history returns the operations. Those of different processes are not ordered if the history has

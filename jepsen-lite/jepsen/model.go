@@ -31,7 +31,7 @@ type model struct {
 const linearizable = "linearizable"
 
 // linearizableClaim is the text of the claim linearizable.
-const linearizableClaim = "every operation takes effect at one instant between call and answer"
+const linearizableClaim = "every operation takes effect at one instant between its request and its response"
 
 // registerClaims has the claims that can be checked for registers.
 var registerClaims = []string{linearizable, "sequential", "causal", "read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"}

@@ -74,7 +74,7 @@ func (op *operation) accesses() ([]access, error) {
 			}
 		}
 	} else if !slices.EqualFunc(request, answer, func(a, b access) bool { return a == b || !a.write && !b.write && a.key == b.key }) {
-		return nil, errors.New("the answer must have the steps of the request")
+		return nil, errors.New("the response must have the steps of the request")
 	}
 	return answer, nil
 }

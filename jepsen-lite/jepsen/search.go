@@ -53,7 +53,7 @@ func searched(of object) func(*History, Options) check.Result {
 				out.Verdict = check.Fail
 				out.Sentence, out.Witness = explain(of, o, objects[i], res)
 			case linearize.Rejected:
-				out.Verdict, out.Sentence = check.Invalid, fmt.Sprintf("our own stages disagree: an order was found, but %v", res.Err)
+				out.Verdict, out.Sentence = check.Invalid, fmt.Sprintf("the checker's stages disagree: an order was found, but %v", res.Err)
 			}
 			return res.Verdict
 		})
@@ -62,7 +62,7 @@ func searched(of object) func(*History, Options) check.Result {
 		case undecided > 0:
 			out.Verdict, out.Sentence = check.Unknown, fmt.Sprintf("no order was found within %v, and it is not certain that there is none", o.Timeout)
 		default:
-			out.Sentence = fmt.Sprintf("%d operations have an order that explains all answers", len(h.ops))
+			out.Sentence = fmt.Sprintf("%d operations have an order that explains all responses", len(h.ops))
 		}
 		return out
 	}
@@ -143,20 +143,20 @@ func explain(of object, o Options, steps []*step, res linearize.Result) (sentenc
 	}
 	state, stuck := of.initial(o), steps[res.Stuck]
 	if len(res.Order) == 0 {
-		return fmt.Sprintf("no order explains all answers: at the beginning the state is %s, and %s does not fit", state, stuck), []int64{stuck.id}
+		return fmt.Sprintf("no order explains all responses: at the beginning the state is %s, and %s does not fit", state, stuck), []int64{stuck.id}
 	}
 	for _, i := range res.Order {
 		state, _ = of.next(state, steps[i])
 	}
 	last := steps[res.Order[len(res.Order)-1]]
-	return fmt.Sprintf("no order explains all answers: after %d operations, the last of them %s, the state is %s, and %s does not fit", len(res.Order), last, state, stuck), []int64{last.id, stuck.id}
+	return fmt.Sprintf("no order explains all responses: after %d operations, the last of them %s, the state is %s, and %s does not fit", len(res.Order), last, state, stuck), []int64{last.id, stuck.id}
 }
 
 // explainConflict names the first operation of a conflict and the last ones.
 func explainConflict(steps []*step, conflict []int) (sentence string, witness []int64) {
 	const most = 8
 	if len(conflict) == 0 {
-		return "no order of the operations explains all answers", nil
+		return "no order of the operations explains all responses", nil
 	}
 	slices.Sort(conflict)
 	sentence = fmt.Sprintf("no single order explains %d operations: ", len(conflict))

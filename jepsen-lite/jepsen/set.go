@@ -42,7 +42,7 @@ func (h *History) checkSet(o Options) check.Result {
 	sentence := fmt.Sprintf("%d final reads have every acknowledged member", res.Compared.Ops)
 	if o.Claim == linearizable {
 		res.Claim, res.Compared.Ops = linearizableClaim, len(h.ops)
-		sentence = fmt.Sprintf("%d operations have an order that explains all answers", len(h.ops))
+		sentence = fmt.Sprintf("%d operations have an order that explains all responses", len(h.ops))
 	}
 	if res.Verdict == check.Pass {
 		res.Sentence = sentence
@@ -206,7 +206,7 @@ func (o *setOrder) add(members []*member, read *operation) check.Result {
 		return check.Result{Verdict: check.Pass}
 	}
 	if o.latest != nil && read.ret < o.latest.call {
-		return failure([]*operation{read, o.latest}, "the read of operation %d had ended when operation %d began, but its members put it later", read.id, o.latest.id)
+		return failure([]*operation{read, o.latest}, "the read of operation %d had completed when operation %d began, but its members put it later", read.id, o.latest.id)
 	}
 	o.advance(read)
 	o.read = read

@@ -101,11 +101,11 @@ func (op *operation) matchSteps() error {
 		var wanted string
 		wanted, requested = cutItem(requested)
 		if want, _ := parseMicroOp(wanted); got.name != want.name || got.key != want.key || !got.isRead() && got.value != want.value {
-			return fmt.Errorf("the answer has the step %s, which the request at line %d does not have in that place", excerpt(text), op.line)
+			return fmt.Errorf("the response has the step %s, which the request at line %d does not have in that place", excerpt(text), op.line)
 		}
 	}
 	if requested != "" {
-		return fmt.Errorf("the answer has fewer steps than the request at line %d", op.line)
+		return fmt.Errorf("the response has fewer steps than the request at line %d", op.line)
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func validateAcknowledgement(op *operation) error {
 		return nil
 	}
 	if answer := valueOf(op.result); answer != valueOf(op.value) && !slices.Contains(acknowledgements, answer) {
-		return errors.New("the answer must repeat the value of the request, or be nil")
+		return errors.New("the response must repeat the value of the request, or be nil")
 	}
 	return nil
 }

@@ -109,12 +109,12 @@ func (r *reader) complete(n *yaml.Node, a *Activity, given map[string]*yaml.Node
 		}
 	}
 	if a.Tolerance != nil && a.Background {
-		r.errorf(n, "%q runs in the background, so it cannot have a tolerance; check its answer in a later step with await", a.Name)
+		r.errorf(n, "%q runs in the background, so it cannot have a tolerance; check its result in a later step with await", a.Name)
 	}
 	a.provider = r.provider(given["provider"], a)
 	if p, ok := a.provider.(*kvProvider); ok && a.Tolerance != nil {
 		if why := p.impossible(a.Tolerance.document); why != "" {
-			r.errorf(given["tolerance"], "no answer can meet the tolerance: %s", why)
+			r.errorf(given["tolerance"], "no result can meet the tolerance: %s", why)
 		}
 	}
 	if a.Name != "" && r.named[a.Name] == nil {

@@ -87,7 +87,7 @@ var badFiles = []struct {
 	{"links to nowhere", kv("cut", "links: 'n1->n8'"), 5, "n8", true},
 	{"a level", kv("get", "key: ks/k, level: best"), 5, "best", true},
 	{"a time", kv("delay", "links: n1->n2, by: soon"), 5, "500ms", true},
-	{"a tolerance of everything", step("{type: probe, name: a, provider: {type: kv, func: ready}, tolerance: {}}"), 5, "every answer", true},
+	{"a tolerance of everything", step("{type: probe, name: a, provider: {type: kv, func: ready}, tolerance: {}}"), 5, "every result", true},
 	{"no yes", kv("put", "key: ks/k, value: v, blind: 1"), 5, "true or false", false},
 	{"a crowd", kv("crowd", "key: ks/k, callers: 1001"), 5, "from 1 to 1000", true},
 	{"a disk", kv("fail-disk", "node: n1, how: bent"), 5, `"bent"`, false},

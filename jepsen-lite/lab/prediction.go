@@ -95,7 +95,7 @@ func (r *reader) checkConditions(p *Prediction, a *Activity) {
 	}
 	for _, choice := range sortedNames(p.conditions) {
 		if why := kv.impossible(p.conditions[choice]); why != "" {
-			r.errorf(at, "no answer of %q can meet the if of the choice %q: %s", a.Name, choice, why)
+			r.errorf(at, "no result of %q can meet the if of the choice %q: %s", a.Name, choice, why)
 		}
 	}
 }

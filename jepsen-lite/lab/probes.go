@@ -137,7 +137,7 @@ func sleepFor(ctx context.Context, c *call) (any, error) {
 func elapsed(_ context.Context, c *call) (any, error) {
 	ended, ok := c.endOf(c.text("since"))
 	if !ok {
-		return nil, &store.Error{Code: store.Invalid, Op: "elapsed", Msg: fmt.Sprintf("no activity %q has ended", c.text("since"))}
+		return nil, &store.Error{Code: store.Invalid, Op: "elapsed", Msg: fmt.Sprintf("no activity %q has finished", c.text("since"))}
 	}
 	return format.Milliseconds(time.Since(ended)), nil
 }

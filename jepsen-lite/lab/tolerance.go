@@ -136,7 +136,7 @@ func bounds(list []any) (least, most float64, ok bool) {
 // missing field counts as null.
 func fieldsOf(want map[string]any) (matcher, error) {
 	if len(want) == 0 {
-		return nil, errors.New("an empty tolerance would accept every answer")
+		return nil, errors.New("an empty tolerance would accept every result")
 	}
 	parts := map[string]matcher{}
 	for name, w := range want {

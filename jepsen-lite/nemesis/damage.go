@@ -53,7 +53,7 @@ func (n *nemesis) corrupt(node string, hold time.Duration) fault {
 	// find records that the node ended because of corrupt data, if err has the code Corrupt.
 	find := func(err error) {
 		if errors.Is(err, store.Corrupt) {
-			found = fmt.Sprintf("%s found %s and ended", node, where)
+			found = fmt.Sprintf("%s found %s and exited", node, where)
 		}
 	}
 	return fault{

@@ -112,7 +112,7 @@ func (n *nemesis) limitCPU(ctx context.Context, nodes []string) fault {
 			if worst < usual+cpuStopTime/2 {
 				return ""
 			}
-			return fmt.Sprintf("an answer took up to %v, compared with %v before", worst.Round(time.Millisecond), usual.Round(time.Millisecond))
+			return fmt.Sprintf("a response took up to %v, compared with %v before", worst.Round(time.Millisecond), usual.Round(time.Millisecond))
 		},
 		heal: func(ctx context.Context) error {
 			stop()

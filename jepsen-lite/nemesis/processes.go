@@ -218,7 +218,7 @@ func (n *nemesis) upgrade(nodes []string) fault {
 				defer cancel()
 				err := programs.RestartBy(ctx, n.program, node)
 				if both := n.view.versions(ctx); len(both) > 1 {
-					seen = strings.Join(both, " and ") + " answered side by side"
+					seen = strings.Join(both, " and ") + " responded at the same time"
 				}
 				return err
 			})

@@ -111,7 +111,7 @@ func (n *nemesis) recovery(survivors []string, lose func(context.Context) error)
 			if len(ended) < len(lost) {
 				return ""
 			}
-			return strings.Join(ended, ", ") + " came back and ended"
+			return strings.Join(ended, ", ") + " came back and exited"
 		},
 		heal: func(ctx context.Context) error {
 			if len(ended) < len(lost) && !rejoined { // there may be two clusters, and then no recovery is right

@@ -149,7 +149,7 @@ func (v *view) reach(ctx context.Context, node, other string) error {
 		return err
 	}
 	if _, err := admin.Faults(ctx, &kvpb.FaultsRequest{Reach: other}); err != nil {
-		return unhealed("its answers do not reach " + node)
+		return unhealed("its responses do not reach " + node)
 	}
 	return nil
 }

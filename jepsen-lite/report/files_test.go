@@ -112,8 +112,8 @@ func TestBegunReportIsNoPass(t *testing.T) {
 	if err := json.Unmarshal(read(t, dir, "results.json"), &rep); err != nil || rep.Verdict != check.Invalid || rep.Seed != 7 {
 		t.Errorf("%v %+v", err, rep)
 	}
-	if page := string(read(t, dir, "index.html")); !strings.Contains(page, "the run has not ended") || !strings.Contains(page, "register under partition") {
-		t.Error("the page does not say that the run has not ended")
+	if page := string(read(t, dir, "index.html")); !strings.Contains(page, "the run has not finished") || !strings.Contains(page, "register under partition") {
+		t.Error("the page does not say that the run has not finished")
 	}
 	if string(read(t, dir, "history.jsonl")) != "recorded" {
 		t.Error("the history is gone")

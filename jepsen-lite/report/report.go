@@ -38,7 +38,7 @@ const (
 // that a process that dies does not leave an old verdict behind.
 func Begin(dir string, run Run, seed int64) error {
 	run.Status = Failed
-	rep := check.Reject(errors.New("the run has not ended: it is still running, or its process died; kvctl check replay history.jsonl judges what was recorded"))
+	rep := check.Reject(errors.New("the run has not finished: it is still running, or its process died; kvctl check replay history.jsonl checks what was recorded"))
 	rep.Seed = seed
 	rep.Checkers[0].Name, rep.Checkers[0].Claim = "run", "the run was completed"
 	_, err := Write(dir, nil, rep, run)

@@ -156,7 +156,7 @@ func opsByID(h *history.History, ids []int64) (ops []*history.Op) {
 // describeTimes describes when an operation was called and answered.
 func describeTimes(op *history.Op) string {
 	if op.End == history.Open {
-		return at(op.Start) + " and never answered"
+		return at(op.Start) + " and got no response"
 	}
 	return fmt.Sprintf("%s to %s", at(op.Start), at(op.Stop))
 }

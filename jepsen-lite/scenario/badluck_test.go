@@ -81,7 +81,7 @@ func (u hidesRule) Faults(ctx context.Context, r *kvpb.FaultsRequest, o ...grpc.
 func TestALinkThatStaysCutOneWayIsNotHealed(t *testing.T) {
 	linktest.Large(t)
 	out := recorded(t, lightLoad(""), func(c *localcluster.Memory) scenario.Cluster { return &halfHealed{neverHeals{Memory: c}} })
-	if out.Verdict != check.Invalid || !says(out, "nemesis", "n4: Unavailable: its answers do not reach n2") {
+	if out.Verdict != check.Invalid || !says(out, "nemesis", "n4: Unavailable: its responses do not reach n2") {
 		t.Errorf("verdict %s", out.Verdict)
 	}
 }

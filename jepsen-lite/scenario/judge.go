@@ -171,7 +171,7 @@ func (r *Recording) ownResults() []check.Result {
 		own = append(own, *r.findings.mirrors)
 	}
 	if err := r.findings.wrongCache; err != nil {
-		caches := result("caches", "every answer from a node's caches equals that of its storage", "", err.Error())
+		caches := result("caches", "the caches of each node agree with its storage", "", err.Error())
 		caches.Verdict = check.Fail
 		own = append(own, caches)
 	}

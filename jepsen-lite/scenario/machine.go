@@ -69,5 +69,5 @@ func blameMachine(results []check.Result, why string) []check.Result {
 	if v := check.Worst(results); v != check.Invalid && v != check.Unknown {
 		return results
 	}
-	return append([]check.Result{result("machine", "the machine had time for the run", "", why)}, results...)
+	return append([]check.Result{result("machine", "the machine was not overloaded", "", why)}, results...)
 }

@@ -176,7 +176,7 @@ func (m *mirrors) read() (changed []<-chan struct{}, items [][]client.Item) {
 // catchUp waits until each mirror claims to show all writes before the call. Its result is a failure if a mirror
 // has ended for good, or has not got there after settleLimit.
 func (m *mirrors) catchUp(ctx context.Context, keyspaces []shard.Keyspace) check.Result {
-	res := result("mirror", "a mirror goes on through all faults, and catches up after the last heal", "the mirror of each keyspace has caught up", "")
+	res := result("mirror", "a mirror survives all faults, and catches up after the last heal", "the mirror of each keyspace has caught up", "")
 	began := time.Now()
 	for i, k := range keyspaces {
 		for {
@@ -189,7 +189,7 @@ func (m *mirrors) catchUp(ctx context.Context, keyspaces []shard.Keyspace) check
 			if mayGoOn && time.Since(began) < settleLimit && sleep.For(ctx, pollInterval) == nil {
 				continue
 			}
-			res.Verdict, res.Sentence = check.Fail, fmt.Sprintf("the mirror of %s has ended: %v", k.Name, err)
+			res.Verdict, res.Sentence = check.Fail, fmt.Sprintf("the mirror of %s has stopped: %v", k.Name, err)
 			if err == nil {
 				res.Stage, res.Sentence = "time", fmt.Sprintf("the mirror of %s has not caught up within %v after the load", k.Name, settleLimit)
 			}

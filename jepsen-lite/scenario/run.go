@@ -88,7 +88,7 @@ func (r *run) performSafely(ctx context.Context) findings {
 	case n := <-done:
 		return n
 	case <-limit.C:
-		return findings{wrong: fmt.Sprintf("the run did not end within %v", longest)}
+		return findings{wrong: fmt.Sprintf("the run did not finish within %v", longest)}
 	}
 }
 

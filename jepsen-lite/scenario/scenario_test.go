@@ -198,7 +198,7 @@ func TestAStuckRunStillReports(t *testing.T) {
 		}
 	})
 	judged, err := out.Judge()
-	if err != nil || judged.Verdict != check.Invalid || !says(judged, "run", "did not end") {
+	if err != nil || judged.Verdict != check.Invalid || !says(judged, "run", "did not finish") {
 		t.Errorf("%v, %v", judged.Verdict, err)
 	}
 	reported(t, dir)
@@ -227,7 +227,7 @@ func TestARunThatHasNotEndedSaysSo(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	if !strings.Contains(meanwhile, `"verdict": "invalid"`) || !strings.Contains(meanwhile, "the run has not ended") {
+	if !strings.Contains(meanwhile, `"verdict": "invalid"`) || !strings.Contains(meanwhile, "the run has not finished") {
 		t.Errorf("while it ran, the report said %s", meanwhile)
 	}
 	reported(t, dir)

@@ -88,7 +88,7 @@ func (r *run) grantRights(ctx context.Context, keyspace string) (err error) {
 			return nil
 		}
 	}
-	return fmt.Errorf("grant the rights on %s: %w", keyspace, err)
+	return fmt.Errorf("grant the permissions on %s: %w", keyspace, err)
 }
 
 func (r *run) grantAt(ctx context.Context, node, keyspace string) error {

@@ -199,7 +199,7 @@ func (k redisKeyspace) call(ctx context.Context, kind byte, args ...string) (r r
 	if code, refused := redisRefusals[word]; refused && r.kind == '-' {
 		return redisReply{}, &store.Error{Code: code, Msg: r.text}
 	}
-	return redisReply{}, unanswered(write, fmt.Errorf("%s was answered with %c%s", args[0], r.kind, r.text))
+	return redisReply{}, unanswered(write, fmt.Errorf("%s returned %c%s", args[0], r.kind, r.text))
 }
 
 // redisReply is a reply in RESP2, without the elements of an array.

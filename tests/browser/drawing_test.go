@@ -214,13 +214,13 @@ func barsShowAnswers(p drawings) {
 	p.draw(`diagram({}, box(1200, 400))`)
 	p.expect(texts("[data-op]"), "put sent → ok 80 ms · 1 round trip; get eventual → paid <1 ms · 0 round trips; get strong → rejected 2 s; put lost → outcome unknown 2 s")
 	p.expect(`all("[data-marked]", (el) => el.dataset.op)`, "1; 2")
-	p.expect(texts("[data-network]"), "cut: n1 | n2 n3; healed")
+	p.expect(texts("[data-network]"), "partition: n1 | n2 n3; healed")
 	const messages = `all("[data-message]", (el) => el.dataset.from + " " + el.dataset.to + (el.querySelector(".cross") ? " lost" : ""))`
 	p.expect(messages, "n2 n1 lost; n2 n3; n3 n2; n1 n2 lost")
 
 	p.draw(`diagram({ops: [2, 3], until: 62500})`)
 	p.expect(messages, "n1 n2 lost")
-	p.expect(texts("[data-network]"), "cut: n1 | n2 n3")
+	p.expect(texts("[data-network]"), "partition: n1 | n2 n3")
 }
 
 // Bars of several keys give up their round trips for larger text, unless a link is slow.

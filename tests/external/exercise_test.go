@@ -35,7 +35,7 @@ var variants = []variant{
 	{"seats", "naive", map[string]string{"TestOfficePauses": "was sold twice"}},
 	{"seats", "counter", map[string]string{"TestCallFails": "ErrSoldOut, but nobody was given seat 1"}},
 	{"seats", "lookfirst", map[string]string{"TestOfficePauses": "rule 2: order A got two seats"}},
-	{"seats", "undo", map[string]string{"TestCallFails": "choice  fault: answer lost"}},
+	{"seats", "undo", map[string]string{"TestCallFails": "choice  fault: response lost"}},
 	{"seats", "readback", map[string]string{"TestRequestArrivesLate": "rule 2: order A got two seats"}},
 	{"seats", "mutex", map[string]string{"TestOfficePauses": "keeps state in the global variable mu"}},
 

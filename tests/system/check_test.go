@@ -67,7 +67,7 @@ func TestNodesOfTwoBuildsAreOneCluster(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	out, err := checkRun(t, "--world", "procs", "--nemesis", "upgrade", "--other-binary", other, "--time", "20s").CombinedOutput()
-	if err != nil || !strings.Contains(string(out), " and v9.9.9 answered side by side") {
+	if err != nil || !strings.Contains(string(out), " and v9.9.9 responded at the same time") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -120,7 +120,7 @@ function orderLanes({ calls, histories, network, keys }: Events, wording: Wordin
 
 // networkLabel returns the text at the beginning of a period. A healthy network has none in the first period.
 export function networkLabel({ sides, faults }: Network, index: number): Label | undefined {
-  const texts = [...(sides.length > 1 ? [`cut: ${sides.map((side) => side.join(" ")).join(" | ")}`] : []), ...faults.map((f) => f.text)];
+  const texts = [...(sides.length > 1 ? [`partition: ${sides.map((side) => side.join(" ")).join(" | ")}`] : []), ...faults.map((f) => f.text)];
   if (texts.length === 0) return index > 0 ? label("healed", "medium", "good") : undefined;
   return label(texts.join("; ").replace("; slow: other", "; other"), "medium", sides.length > 1 || faults[0].kind === "cut" ? "bad" : "odd", 340);
 }

@@ -14,7 +14,7 @@ export function verdict(v: Verdict): void {
   each(at("checkers"), lines, (c) => c.name || c.sentence, (c) => h("li", {}, h("strong", { title: c.claim }), " ", h("span")), (el, c) => {
     el.className = `verdict ${c.verdict}`;
     say(el.children[0]!, `${marks[c.verdict]} ${c.name ? `${c.name}: ` : ""}${words[c.verdict]}.`);
-    say(el.children[1]!, c.sentence.replace(/^too little to judge by/, "Too few operations"));
+    say(el.children[1]!, c.sentence.replace(/^not enough data/, "Too few operations"));
   });
 }
 

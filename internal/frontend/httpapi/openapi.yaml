@@ -7,7 +7,7 @@ info:
     Reads and writes the keyspaces of a dialkv cluster through any node that was started with --api.
 
     A key is the rest of the path. Escape its slashes as %2F; those that are not escaped are accepted, too.
-    Errors are problem details (RFC 9457). A write whose problem has maybe_applied may have been done.
+    Errors are problem details (RFC 9457). A write whose problem has maybe_applied may have been applied.
     Every GET may also be a HEAD. If-Match and If-None-Match work on all reads and on the writes of one key.
     Any other write with a condition is refused.
 servers:
@@ -51,7 +51,7 @@ paths:
     post:
       operationId: createKeyspace
       summary: Create a keyspace
-      description: Needs the right to administer the cluster. It answers when all groups serve, within a minute.
+      description: Requires the admin permission for the cluster. Returns when all groups are ready, within a minute.
       parameters:
         - {name: Kv-Timeout, in: header, description: "how long to try, up to 1m", schema: {type: string, default: 1m}}
       requestBody:
@@ -60,7 +60,7 @@ paths:
           application/json: {schema: {$ref: "#/components/schemas/NewKeyspace"}}
       responses:
         "200":
-          description: the keyspace serves
+          description: the keyspace is ready
           content:
             application/json: {schema: {$ref: "#/components/schemas/Done"}}
         "400": {$ref: "#/components/responses/Problem"}
@@ -84,10 +84,10 @@ paths:
         - {name: prefix, in: query, description: only keys that begin with it, schema: {type: string}}
         - {name: from, in: query, description: only keys from this one on, schema: {type: string}}
         - {name: to, in: query, description: only keys below this one, schema: {type: string}}
-        - {name: limit, in: query, description: of the keys of a page, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: limit, in: query, description: the maximum number of keys per page, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
         - {name: reverse, in: query, description: from the last key down, schema: {type: boolean, default: false}}
         - {name: keys_only, in: query, description: leave out the values, schema: {type: boolean, default: false}}
-        - {name: page, in: query, description: the next of the page before, schema: {type: string}}
+        - {name: page, in: query, description: the field next of the previous page, schema: {type: string}}
         - {name: count, in: query, description: "return only the number of keys in the range", schema: {type: boolean, default: false}}
         - {$ref: "#/components/parameters/Level"}
         - {$ref: "#/components/parameters/Session"}
@@ -114,9 +114,9 @@ paths:
       operationId: get
       summary: Read a key
       description: |
-        With "Accept: application/octet-stream" the answer is the exact value, unless application/json has a
+        With "Accept: application/octet-stream" the response is the exact value, unless application/json has a
         higher weight. A key with several values, or with members or fields, has only JSON: it is a Conflict
-        unless Accept also names application/json. With raw the answer is the exact value or a problem, whatever
+        unless Accept also names application/json. With raw the response is the exact value or a problem, whatever
         Accept says.
       parameters:
         - {$ref: "#/components/parameters/Level"}
@@ -197,7 +197,7 @@ paths:
           application/octet-stream: {schema: {type: string, format: binary}}
       responses:
         "200":
-          description: the write was done
+          description: the write was applied
           headers:
             ETag: {$ref: "#/components/headers/ETag"}
             Kv-Context: {$ref: "#/components/headers/Context"}
@@ -228,7 +228,7 @@ paths:
         - {$ref: "#/components/parameters/Raw"}
       responses:
         "200":
-          description: the write was done
+          description: the write was applied
           headers:
             ETag: {$ref: "#/components/headers/ETag"}
             Kv-Context: {$ref: "#/components/headers/Context"}
@@ -247,7 +247,7 @@ paths:
         "504": {$ref: "#/components/responses/Problem"}
     post:
       operationId: update
-      summary: Change a key depending on what it holds
+      summary: Update a key atomically
       description: |
         Compares and sets, adds to a number, sets or removes a TTL, or changes a set or a map. For sets and maps,
         found tells whether the member or the field was there before. The TTL of an absent key is NotFound.
@@ -265,7 +265,7 @@ paths:
           application/json: {schema: {$ref: "#/components/schemas/Update"}}
       responses:
         "200":
-          description: the write was done
+          description: the write was applied
           headers:
             ETag: {$ref: "#/components/headers/ETag"}
             Kv-Context: {$ref: "#/components/headers/Context"}
@@ -290,7 +290,7 @@ paths:
       operationId: grant
       summary: Create a lease
       description: |
-        Only for cp keyspaces. Keys that were put with Kv-Lease are deleted together when the lease ends, unless
+        Only for cp keyspaces. Keys that were put with Kv-Lease are deleted together when the lease expires, unless
         it is renewed within its ttl.
       parameters:
         - {$ref: "#/components/parameters/Session"}
@@ -335,7 +335,7 @@ paths:
         "504": {$ref: "#/components/responses/Problem"}
     delete:
       operationId: revoke
-      summary: End a lease and delete its keys, at one revision
+      summary: Revoke a lease and delete its keys, at one revision
       responses:
         "200": {$ref: "#/components/responses/Lease"}
         "400": {$ref: "#/components/responses/Problem"}
@@ -354,11 +354,11 @@ paths:
       - {name: name, in: path, required: true, schema: {type: string, minLength: 1}}
     post:
       operationId: lock
-      summary: Take a lock
+      summary: Acquire a lock
       description: |
         Only for cp keyspaces. It is the same lock as that of the Go client and of kvctl lock. It is a Conflict if
         others hold the lock. The caller renews its lease, and revokes the lease to release the lock, both with
-        the key of the answer as the parameter key.
+        the key of the response as the parameter key.
       parameters:
         - {$ref: "#/components/parameters/Session"}
         - {$ref: "#/components/parameters/Timeout"}
@@ -388,7 +388,7 @@ paths:
       - {$ref: "#/components/parameters/Keyspace"}
     post:
       operationId: transact
-      summary: Compare keys, and do one of two lists of steps at one revision
+      summary: Run a conditional transaction
       description: Only for cp keyspaces. All keys must be in one group; those with the same {tag} are.
       parameters:
         - {$ref: "#/components/parameters/Session"}
@@ -399,7 +399,7 @@ paths:
           application/json: {schema: {$ref: "#/components/schemas/Txn"}}
       responses:
         "200":
-          description: one of the lists was done
+          description: one of the lists was applied
           headers: {Kv-Session: {$ref: "#/components/headers/Session"}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/TxnReply"}}
@@ -419,7 +419,7 @@ paths:
       - {$ref: "#/components/parameters/Keyspace"}
     get:
       operationId: watch
-      summary: Follow changes as server-sent events
+      summary: Watch changes as server-sent events
       description: |
         Each change comes once. The data of an event is a Change. An event without data has only an ID. An event
         "progress" has a Change without events; the first event of a watch is one. An event "problem" has a
@@ -465,9 +465,9 @@ components:
     Level:
       name: Kv-Level
       in: header
-      description: the consistency of the read; strong on cp and causal on ap if it is missing
+      description: the consistency level; by default strong on cp and causal on ap
       schema: {type: string, pattern: "^(strong|quorum|causal|read-your-writes|monotonic|eventual|bounded:.+)$"}
-    Session: {name: Kv-Session, in: header, description: "the Kv-Session of an earlier answer, at any node", schema: {type: string}}
+    Session: {name: Kv-Session, in: header, description: "the Kv-Session of an earlier response, at any node", schema: {type: string}}
     Context: {name: Kv-Context, in: header, description: "ap: the Kv-Context of a read, whose values the write replaces", schema: {type: string}}
     W: {name: Kv-W, in: header, description: "ap: the replicas that must hold the write", schema: {type: string, enum: [local, majority, all]}}
     Timeout: {name: Kv-Timeout, in: header, description: "how long to try, up to 1m", schema: {type: string, default: 2s}}
@@ -477,8 +477,8 @@ components:
       in: header
       description: "cp: leave the TTL or lease of an existing key as it is; Kv-TTL then applies only if the write creates the key"
       schema: {type: boolean}
-    Lease: {name: Kv-Lease, in: header, description: "cp: delete the key when this lease ends", schema: {type: integer, format: int64, minimum: 1}}
-    IfChanged: {name: If-None-Match, in: header, description: "answer 304 if the key has one of these ETags, or for * if it exists", schema: {type: string}}
+    Lease: {name: Kv-Lease, in: header, description: "cp: delete the key when this lease expires or is revoked", schema: {type: integer, format: int64, minimum: 1}}
+    IfChanged: {name: If-None-Match, in: header, description: "return 304 if the key has one of these ETags, or for * if it exists", schema: {type: string}}
     IfMatch: {name: If-Match, in: header, description: "only if the key has one of these ETags or revisions, or for * if it exists; on writes cp only", schema: {type: string}}
     IfNoneMatch: {name: If-None-Match, in: header, description: "cp: for * only if the key is absent, or else only if it has none of these ETags", schema: {type: string}}
   headers:
@@ -524,7 +524,7 @@ components:
         fields: {type: array, items: {type: string}, description: of a map}
         remaining_ms: {type: array, items: {type: number}, description: "of each of values, 0 if it does not expire; on cp of the value"}
     Proof:
-      description: Which replica has answered, and how old the answer may be.
+      description: The replica that served the read, and how stale the result may be.
       type: object
       properties:
         level_asked: {type: string}
@@ -550,7 +550,7 @@ components:
         lease: {type: integer, format: int64}
         context: {type: string}
         acked: {type: integer, description: "ap: replicas that hold the write"}
-        wanted: {type: integer, description: "ap: replicas that had to"}
+        wanted: {type: integer, description: "ap: replicas that were required"}
     Reply:
       allOf: [{$ref: "#/components/schemas/Answer"}]
       unevaluatedProperties: false
@@ -565,7 +565,7 @@ components:
         detail: {type: string}
         code: {type: string, description: "such as Conflict, Unavailable or Unknown"}
         try: {type: string, description: what to do}
-        maybe_applied: {type: boolean, description: the write may have been done}
+        maybe_applied: {type: boolean, description: the write may have been applied}
         retry_after_ms: {type: number}
       unevaluatedProperties: false
     Keyspaces:
@@ -596,13 +596,13 @@ components:
       properties:
         name: {type: string, maxLength: 64}
         mode: {type: string, enum: [cp, ap]}
-        groups: {type: integer, minimum: 0, description: "1 if it is missing; it cannot be changed later"}
-        replicas: {type: integer, minimum: 0, description: "of each group; as many as there are nodes, 5 at most, if it is missing"}
-        conflict: {type: string, enum: [lww, siblings, counter, set, map], description: "ap: lww if it is missing"}
-        w: {type: string, enum: [local, majority, all], description: "ap: local if it is missing"}
-        durability: {type: string, enum: [fsync, os, memory], description: "ap: fsync if it is missing"}
+        groups: {type: integer, minimum: 0, description: "the number of shards, 1 by default; kvctl keyspace alter changes it"}
+        replicas: {type: integer, minimum: 0, description: "the replication factor; by default the number of nodes, up to 5"}
+        conflict: {type: string, enum: [lww, siblings, counter, set, map], description: "ap: lww by default"}
+        w: {type: string, enum: [local, majority, all], description: "ap: local by default"}
+        durability: {type: string, enum: [fsync, os, memory], description: "ap: fsync by default"}
         leader_zone: {type: string, description: "cp: the zone that its leaders prefer"}
-        quota_bytes: {type: integer, minimum: 0, description: "the size from which new data is rejected with 507; none if it is missing"}
+        quota_bytes: {type: integer, minimum: 0, description: "the size from which new data is rejected with 507; none by default"}
     Done:
       type: object
       required: [outcome]
@@ -629,7 +629,7 @@ components:
               lease: {type: integer, format: int64}
             unevaluatedProperties: false
         count: {type: integer, format: int64, description: "of all keys in the range, for count=true"}
-        next: {type: string, description: the parameter page of the next request; missing at the end}
+        next: {type: string, description: the parameter page of the next request; absent on the last page}
         one_instant: {type: boolean}
         revision: {type: integer, format: int64, description: "cp: of the view; a watch from the next one misses nothing"}
         context: {type: string}
@@ -654,8 +654,8 @@ components:
             expect_base64: {type: string}
             value: {type: string}
             value_base64: {type: string}
-        add: {type: string, description: "ap: a member that the set gets"}
-        remove: {type: string, description: "ap: a member that the set loses"}
+        add: {type: string, description: "ap: add a member to a set"}
+        remove: {type: string, description: "ap: remove a member from a set"}
         put_field:
           description: "ap: set a field of a map"
           type: object
@@ -689,7 +689,7 @@ components:
       additionalProperties: false
       properties:
         ttl: {type: string, description: "how long the lock is held without a renewal, such as 30s"}
-        wait: {type: string, description: "how long to wait in the queue of the lock, up to 1h; not at all if it is missing"}
+        wait: {type: string, description: "how long to wait in the queue of the lock, up to 1h; no wait by default"}
     Lock:
       type: object
       required: [outcome, lease, ttl_ms, valid_ms, path, key, revision]
@@ -701,7 +701,7 @@ components:
         valid_ms: {type: number, description: "the lease lives at least this long, counted from when the request was sent"}
         path: {type: string, description: "of the lease: a POST renews the lock, and a DELETE releases it"}
         key: {type: string, description: "of the holder; it exists while the lock is held"}
-        revision: {type: integer, format: int64, description: "the fencing token: it has created the key, and grows from holder to holder"}
+        revision: {type: integer, format: int64, description: "the fencing token: the revision that created the key, which increases with each holder"}
     Txn:
       type: object
       additionalProperties: false
@@ -734,7 +734,7 @@ components:
           value: {type: string, description: of a put}
           value_base64: {type: string}
           delta: {type: integer, format: int64, description: of an incr}
-          lease: {type: integer, format: int64, minimum: 0, description: "of a put: delete the key when this lease ends"}
+          lease: {type: integer, format: int64, minimum: 0, description: "of a put: delete the key when this lease expires or is revoked"}
           ttl: {type: string, description: "of a put, an incr or a set-ttl: delete the key after this time, such as 30s"}
           keep_ttl: {type: boolean, description: "of a put or an incr: as the header Kv-Keep-TTL"}
     TxnReply:

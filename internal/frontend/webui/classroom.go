@@ -158,7 +158,7 @@ func (c *Classroom) vote(w http.ResponseWriter, r *http.Request) {
 func (c *Classroom) count(r *http.Request, in voteRequest) error {
 	cookie, err := r.Cookie(cookieName(r))
 	if err != nil || len(cookie.Value) != len(rand.Text()) {
-		return &store.Error{Code: store.Unauthenticated, Msg: "the browser sent no voting cookie", Try: "the page again, with cookies allowed"}
+		return &store.Error{Code: store.Unauthenticated, Msg: "the browser sent no voting cookie", Try: "allow cookies and reload the page"}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

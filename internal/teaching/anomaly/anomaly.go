@@ -112,7 +112,7 @@ func selectOps(h *history.History, clients map[int64]string, seq int64) ([]histo
 		case !used[keyOf(op)] && op.Kind != history.Txn, !answered && (op.Failed() || !op.Write()):
 			continue
 		case !supported(op):
-			return nil, errorf(store.Unsupported, "a model judges only get, put, delete and cas of plain values without a TTL, not this %s of %s", op.Kind, keyOf(op))
+			return nil, errorf(store.Unsupported, "a model checks only get, put, delete and cas of plain values without a TTL, not this %s of %s", op.Kind, keyOf(op))
 		case answered && op.Begin <= seq:
 			continue
 		case answered: // also a refused cas

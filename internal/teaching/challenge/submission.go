@@ -51,7 +51,7 @@ func parseSubmission(r io.Reader) (s submission, err error) {
 		return s, invalid("the file is not JSON: line %d: %v", line(syntax.Offset), syntax)
 	}
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return s, invalid("the file was not saved by the page of challenges: line %d has an unexpected %s", line(wrong.Offset), wrong.Value)
+		return s, invalid("the file was not saved by the challenge page: line %d has an unexpected %s", line(wrong.Offset), wrong.Value)
 	}
 	switch {
 	case err != nil:

@@ -38,7 +38,7 @@ var helpers = []string{"globals_test.go", "process_test.go", "story_test.go", "w
 func All() []Exercise {
 	return []Exercise{
 		{"seats", "sell each seat once although outcomes are unknown"},
-		{"cart", "keep a cart available during a cut, and removed items out of it"},
+		{"cart", "keep a cart available during a partition, without restoring removed items"},
 		{"job", "run a job on one leader although it pauses"},
 	}
 }

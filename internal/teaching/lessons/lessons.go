@@ -178,7 +178,7 @@ func (p *Player) reserve(name string, e *lab.Experiment) (l *lesson, created boo
 		return l, false, nil
 	}
 	if len(p.open) >= maxOpen {
-		return nil, false, &store.Error{Code: store.Overloaded, Msg: fmt.Sprintf("%d lessons are open, which is the limit", maxOpen), Try: "close the page of another, and wait a little"}
+		return nil, false, &store.Error{Code: store.Overloaded, Msg: fmt.Sprintf("%d lessons are open, which is the limit", maxOpen), Try: "close the tab of another lesson, and try again in a moment"}
 	}
 	l = newLesson(name, e)
 	p.open[name] = l

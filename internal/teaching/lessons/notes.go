@@ -20,7 +20,7 @@ func notesOf(r lab.Result) []note {
 	case r.Activity["background"] == true: // the step that awaits it has its answer
 		return nil
 	case function == "": // a program or a web server
-		return []note{{Text: fmt.Sprintf("A step outside the cluster ended with status %v.", output["status"])}}
+		return []note{{Text: fmt.Sprintf("A step outside the cluster exited with status %v.", output["status"])}}
 	case slices.Contains(undrawn, function), function == "await" && output != nil && output["outcome"] == nil:
 		return []note{{Text: r.Describe()}}
 	}

@@ -37,24 +37,24 @@ var (
 	M20                 = name == "M20"                 // harness: cutting links has no effect
 	M21                 = name == "M21"                 // harness: a checker that has found a violation reports a pass
 	M22                 = name == "M22"                 // cp: a node that was cut off for a second makes itself the only member of its group
-	M23                 = name == "M23"                 // cp: answers of non-voters count for a read index
-	M24                 = name == "M24"                 // cp: answers to earlier requests count for a read index
+	M23                 = name == "M23"                 // cp: responses of non-voters count for a read index
+	M24                 = name == "M24"                 // cp: responses to earlier requests count for a read index
 	M25                 = name == "M25"                 // cp: the log is not synced to disk
 	M26                 = name == "M26"                 // client: a watch that reconnects skips the changes since it was interrupted
 	M27                 = name == "M27"                 // membership: a node searches for its peers only once
 	M28                 = name == "M28"                 // ap: a coordinator counts itself twice for w
 	M29                 = name == "M29"                 // ap: a write that arrives from another replica is written again under a new dot
-	M30                 = name == "M30"                 // client: a strong read shares the answer of a read that began before it
+	M30                 = name == "M30"                 // client: a strong read shares the response of a read that began before it
 	M31                 = name == "M31"                 // cp: a new leader does not wait for an entry of its own term
 	M32                 = name == "M32"                 // ap: reads wait for the session's token, but writes do not
 	M33                 = name == "M33"                 // ap: a bounded read compares what its members' current actors wrote, not what they hold
 	M34                 = name == "M34"                 // cp: a request of an evicted session is executed
 	M35                 = name == "M35"                 // ap: the context of an lww read contains only the winner
 	M36                 = name == "M36"                 // ap: a delete removes the sum of a counter as a whole or not at all
-	M37                 = name == "M37"                 // an answer about a missing key leaves out what it depends on in other groups
+	M37                 = name == "M37"                 // the response for a missing key omits its dependencies in other groups
 	M38                 = name == "M38"                 // client: a write that may have been applied is reported as failed if the last attempt failed
 	M39                 = name == "M39"                 // ap: a replica accepts writes until it leaves, and leaves before others have them
-	M40                 = name == "M40"                 // ap: the end of a TTL deletes the current value, even if it is a later one
+	M40                 = name == "M40"                 // ap: an expired TTL deletes the current value, even if it is a later one
 	M41                 = name == "M41"                 // ap: expired values are hidden by the reader's clock, but never deleted
 	M42                 = name == "M42"                 // ap: a watch that continues at another replica skips new changes that precede those it has seen
 	M43                 = name == "M43"                 // ap: a remove deletes the current value at each replica, not the value that its coordinator had
@@ -65,14 +65,14 @@ var (
 	M48                 = name == "M48"                 // client: the budget allows every retry
 	M49                 = name == "M49"                 // link: a node of another cluster is accepted as a member with the same name and address
 	M50                 = name == "M50"                 // link: a process on an old copy of a node's directory is accepted as the node
-	M51                 = name == "M51"                 // rpc: administrative calls need no right
-	M52                 = name == "M52"                 // rpc: an open connection keeps the rights that it began with
+	M51                 = name == "M51"                 // rpc: administrative calls need no permission
+	M52                 = name == "M52"                 // rpc: an open connection keeps its initial permissions
 	M53                 = name == "M53"                 // rpc: only the first key of a transaction is checked
-	M54                 = name == "M54"                 // rpc: a scan needs only the right to its first key
+	M54                 = name == "M54"                 // rpc: a scan needs permission only for its first key
 	M55                 = name == "M55"                 // rpc: an open watch is not checked again
-	M56                 = name == "M56"                 // rpc: calls that enter through another node have the rights of that node
+	M56                 = name == "M56"                 // rpc: calls that enter through another node have that node's permissions
 	M57                 = name == "M57"                 // rpc: a revoked token remains valid on open connections
-	M58                 = name == "M58"                 // rpc: a lease can be revoked without a right to its keys
+	M58                 = name == "M58"                 // rpc: a lease can be revoked without permission for its keys
 	M59                 = name == "M59"                 // rpc: a write can use the exactly-once session of another client
 	InstallLateSnapshot = name == "InstallLateSnapshot" // cp: a snapshot that arrives after its retry empties the log
 	IgnoreLostLog       = name == "IgnoreLostLog"       // engine: a directory whose logs were deleted or shortened is opened
@@ -81,8 +81,8 @@ var (
 	AdmitPredecessor    = name == "AdmitPredecessor"    // link: a process that wakes up replaces the one that has succeeded it
 	AdmitUnbornIDs      = name == "AdmitUnbornIDs"      // cp: a user may name a lease or a session before another user gets its ID
 	RestartTTLs         = name == "RestartTTLs"         // cp: each restart begins the TTLs again
-	ExpireByOwnClock    = name == "ExpireByOwnClock"    // ap: a node ends values by its own clock, however wrong that is
-	KeepOldLineage      = name == "KeepOldLineage"      // cp: members that a forced group has left behind go on as a group of their own
+	ExpireByOwnClock    = name == "ExpireByOwnClock"    // ap: a node expires values by its own clock, however wrong that is
+	KeepOldLineage      = name == "KeepOldLineage"      // cp: members that a forced group has left behind continue as a separate group
 	WaitForOtherKeys    = name == "WaitForOtherKeys"    // client: calls without a session wait for all that the client has seen, of any key
 	AppendTwice         = name == "AppendTwice"         // cp: a transaction that extends a value appends the new part twice
 	CutBeforeDurable    = name == "CutBeforeDurable"    // cp: the log is given up as soon as it is applied, before the state is on disk
@@ -95,7 +95,7 @@ var (
 	LockMissesRestore   = name == "LockMissesRestore"   // client: a lock is watched in one session, which a restore refuses, so only a renewal reveals its loss
 	RemoveLastCopy      = name == "RemoveLastCopy"      // placement: removals do not see each other, and together take the last replica of a group
 	DrainedLeaderIdles  = name == "DrainedLeaderIdles"  // placement: a drained leader that finds no successor changes no members
-	HideLostGroups      = name == "HideLostGroups"      // clusterstate: a group of which no replica answers is not listed, and nothing advises its recovery
+	HideLostGroups      = name == "HideLostGroups"      // clusterstate: a group without a reachable replica is not listed, and nothing advises its recovery
 	WatchMissesDeletes  = name == "WatchMissesDeletes"  // redis: WATCH misses that an absent key was created and deleted again
 
 	TrustOwnMembership     = name == "TrustOwnMembership"     // node: a former member of a recovered group serves it until it hears of the recovery

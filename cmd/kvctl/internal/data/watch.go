@@ -98,7 +98,7 @@ and SIGKILL after five seconds.`,
 			return w.run(ctx, args[0])
 		},
 	}
-	w.flags(cmd, 0, "end after this time (default: never)")
+	w.flags(cmd, 0, "stop after this time (default: never)")
 	f := cmd.Flags()
 	f.StringVar(&w.q.Prefix, "prefix", "", "keys with this prefix; without a value, keys that begin with KEYSPACE/KEY")
 	f.BoolVar(&w.q.All, "all", false, "every key")

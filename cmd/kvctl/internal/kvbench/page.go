@@ -71,8 +71,8 @@ func WritePage(w io.Writer, c Config, runs []Run) error {
 	}
 	v.Charts = []chart{
 		v.latencyChart(),
-		v.overTime("Operations a second", "Operations that ended in each second.", func(s Second) float64 { return s.Ops }),
-		v.overTime("99th percentile over time, ms", "Of the operations that ended in each second. Pauses of the cluster show here.", func(s Second) float64 { return s.P99 }),
+		v.overTime("Operations a second", "Operations completed in each second.", func(s Second) float64 { return s.Ops }),
+		v.overTime("99th percentile over time, ms", "Latency of the operations completed in each second. Cluster pauses show as spikes.", func(s Second) float64 { return s.P99 }),
 	}
 	return pageTemplate.Execute(w, v)
 }
@@ -80,7 +80,7 @@ func WritePage(w io.Writer, c Config, runs []Run) error {
 // latencyChart returns the chart of latency by percentile. Both axes are logarithmic: 90, 99 and
 // 99.9 are equally far apart.
 func (v *pageView) latencyChart() chart {
-	c := chart{Title: "Latency by percentile, ms", About: "Each step to the right is a tenth of what is left; both axes are logarithmic."}
+	c := chart{Title: "Latency by percentile, ms", About: "Both axes are logarithmic: each step to the right shows the slowest tenth of the previous one."}
 	nines, least, most := 1.0, math.Inf(1), 0.0
 	for _, r := range v.Runs {
 		for _, q := range r.Curve {

@@ -65,7 +65,7 @@ func (d *demo) tour(ctx context.Context, up time.Duration) error {
 	switch {
 	case len(t.broken) > 0:
 	case len(t.undecided) > 0:
-		d.ui.Progress("not judged: %s\ntry: kvctl demo --tour, with fewer other programs", strings.Join(t.undecided, ", "))
+		d.ui.Progress("not checked: %s\ntry: kvctl demo --tour, with fewer other programs", strings.Join(t.undecided, ", "))
 		return cli.ErrFailed
 	default:
 		return nil
@@ -172,7 +172,7 @@ func (t *tour) elected(ctx context.Context, cut time.Time) string {
 			break
 		}
 	}
-	t.holds("the majority goes on writing orders", err == nil)
+	t.holds("the majority still accepts writes to orders", err == nil)
 	return fmt.Sprintf("  (new leader %s, term %d, elected in %s)", leader, term, format.Duration(took))
 }
 
@@ -181,7 +181,7 @@ func (t *tour) strongLow(ctx context.Context) string {
 	item, err := t.low.Keyspace(orders).Get(ctx, "order", client.At(store.Strong), client.WithTimeout(strongTimeout))
 	took := time.Since(began)
 	refused := errors.Is(err, store.Unavailable) || errors.Is(err, store.NotLeader)
-	t.holds("the minority refuses a strong read", refused)
+	t.holds("the minority rejects a strong read", refused)
 	if err == nil {
 		return fmt.Sprintf("%s read %s in %s", t.ui.Red("✗"), item.Value, format.Duration(took))
 	}
@@ -208,7 +208,7 @@ func readText(item client.Item, err error) string {
 func (t *tour) eventual(ctx context.Context, side *client.Client, name, want string) string {
 	item, err := side.Keyspace(orders).Get(ctx, "order", client.At(store.Eventual), client.In(side.NewSession()))
 	if err != nil {
-		return t.holds("the "+name+" answers an eventual read", false) + " " + string(store.AsError(err).Code)
+		return t.holds("the "+name+" serves an eventual read", false) + " " + string(store.AsError(err).Code)
 	}
 	got := string(item.Value)
 	// At this level a replica of the majority may lag behind its leader.
@@ -222,7 +222,7 @@ func (t *tour) eventual(ctx context.Context, side *client.Client, name, want str
 
 func (t *tour) put(ctx context.Context, side *client.Client, s *client.Session, name, value string) string {
 	_, err := side.Keyspace(carts).Put(ctx, "cart", []byte(value), client.In(s))
-	mark := t.holds("the "+name+" takes a put of carts", err == nil)
+	mark := t.holds("the "+name+" accepts a put to carts", err == nil)
 	if err != nil {
 		return mark + " " + string(store.AsError(err).Code)
 	}
@@ -255,7 +255,7 @@ func (t *tour) heal(ctx context.Context) error {
 	}
 	history := "one history"
 	if err := t.everywhere(ctx, t.orders, v2); err != nil {
-		mark = t.holds("orders has one history, which ends in v2", false)
+		mark = t.holds("orders has one history, whose last value is v2", false)
 		history = "the replicas still differ"
 	}
 	t.say("%s healed   orders: %s   carts: %s, all replicas equal after %s", mark, history, conflict, format.Duration(time.Since(began)))

@@ -103,7 +103,7 @@ func (t *tour) conclude(runs []tourRun) {
 		switch r.Verdict {
 		case check.Pass:
 		case check.Fail:
-			t.holds(r.Workload+" is judged "+string(r.Verdict)+unmet(r.Checkers), false)
+			t.holds(r.Workload+" has the verdict "+string(r.Verdict)+unmet(r.Checkers), false)
 		default:
 			t.undecided = append(t.undecided, r.Workload)
 		}

@@ -52,8 +52,8 @@ func TestOneConflict(t *testing.T) {
 		var visits []*visit
 		for s := range allStories(t) {
 			order := choose(s, "nodes", pairs...)
-			first := chooseChanges(s, "in the cut", order[0], "+tea", "-tea")
-			second := chooseChanges(s, "later in the cut", order[1], "+tea", "-tea", "+milk")
+			first := chooseChanges(s, "in the partition", order[0], "+tea", "-tea")
+			second := chooseChanges(s, "later in the partition", order[1], "+tea", "-tea", "+milk")
 			visits = append(visits, shops.visit(s, stepsAt(order[0], "+tea"), slices.Concat(first, second)))
 		}
 		shops.play(visits, whole, apart, whole)
@@ -67,8 +67,8 @@ func TestLongCut(t *testing.T) {
 		var visits []*visit
 		for s := range allStories(t) {
 			order := choose(s, "nodes", pairs...)
-			early := chooseChanges(s, "early in the cut", order[0], "+tea", "-tea")
-			late := slices.Concat(stepsAt(order[0], "+jam -rice"), chooseChanges(s, "late in the cut", order[1], "+milk", "-tea"))
+			early := chooseChanges(s, "early in the partition", order[0], "+tea", "-tea")
+			late := slices.Concat(stepsAt(order[0], "+jam -rice"), chooseChanges(s, "late in the partition", order[1], "+milk", "-tea"))
 			visits = append(visits, shops.visit(s, stepsAt(order[0], "+tea"), early, late))
 		}
 		shops.play(visits, whole, apart)
@@ -92,9 +92,9 @@ func TestOneCut(t *testing.T) {
 		var visits []*visit
 		for s := range allStories(t) {
 			order := choose(s, "nodes", pairs...)
-			before := chooseChanges(s, "before the cut", order[0], "", "+tea", "+tea -tea")
-			first := chooseChanges(s, "in the cut", order[0], sequences[1:]...)
-			second := chooseChanges(s, "later in the cut", order[1], sequences...)
+			before := chooseChanges(s, "before the partition", order[0], "", "+tea", "+tea -tea")
+			first := chooseChanges(s, "in the partition", order[0], sequences[1:]...)
+			second := chooseChanges(s, "later in the partition", order[1], sequences...)
 			visits = append(visits, shops.visit(s, before, slices.Concat(first, second)))
 		}
 		shops.play(visits, whole, apart, whole)
@@ -111,8 +111,8 @@ func TestTwoCuts(t *testing.T) {
 			cut := func(when string, first, second []string) []step {
 				return slices.Concat(chooseChanges(s, when, order[0], first...), chooseChanges(s, when, order[1], second...))
 			}
-			first := cut("in the first cut", []string{"+tea", "-tea"}, []string{"+tea", "-tea", "+milk"})
-			second := cut("in the second cut", []string{"", "+tea", "-tea", "+jam", "-milk"}, []string{"", "-tea", "+rice"})
+			first := cut("in the first partition", []string{"+tea", "-tea"}, []string{"+tea", "-tea", "+milk"})
+			second := cut("in the second partition", []string{"", "+tea", "-tea", "+jam", "-milk"}, []string{"", "-tea", "+rice"})
 			visits = append(visits, shops.visit(s, stepsAt(order[0], "+tea"), first, nil, second))
 		}
 		shops.play(visits, whole, apart, whole, apart, whole)
@@ -129,7 +129,7 @@ func TestThreeShops(t *testing.T) {
 				s.noteChoice("nodes", order)
 				var cut []step
 				for i, item := range []string{"milk", "jam", "rice"} {
-					cut = append(cut, chooseChanges(s, "in the cut", order[i], "+"+item, "-tea")...)
+					cut = append(cut, chooseChanges(s, "in the partition", order[i], "+"+item, "-tea")...)
 				}
 				meeting := chooseChanges(s, "after two have met", order[0], "", "+salt", "+tea")
 				visits = append(visits, shops.visit(s, stepsAt(order[0], "+tea"), cut, meeting))
@@ -328,7 +328,7 @@ func (s *shops) setNetwork(visits []*visit, network string) {
 	if network == s.network {
 		return
 	}
-	text := "is CUT into " + network
+	text := "is PARTITIONED into " + network
 	if s.network = network; network == whole {
 		s.cluster.Heal()
 		text = "is HEALED"

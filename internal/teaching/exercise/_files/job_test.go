@@ -74,7 +74,7 @@ func TestWorkerIsCutOff(t *testing.T) {
 		role := choose(j.story, "worker1 is", firstLeader, successor)
 		f := choose(j.story, "fault", failures...)
 		const oneCall, thenPause, untilTakeover = "for one call", "for one call, and a pause follows", "until a takeover"
-		length := choose(j.story, "the cut lasts", oneCall, thenPause, untilTakeover)
+		length := choose(j.story, "the partition lasts", oneCall, thenPause, untilTakeover)
 		w, hit := j.runUntilFault(role, map[string]plan{
 			oneCall:       {faults: []fault{f}},
 			thenPause:     {faults: []fault{f, pause}},
@@ -135,7 +135,7 @@ func TestNodeIsCutOff(t *testing.T) {
 		j.awaitResult(j.now(), w)
 		w.hasFaults.Store(true)
 		c.Isolate(minority)
-		j.story.add("network", "CUTS OFF the node of worker1")
+		j.story.add("network", "ISOLATES the node of worker1")
 		rival := j.awaitTakeover()
 		j.checkLeads(rival, 10*time.Second)
 		c.Heal()
@@ -156,7 +156,7 @@ const (
 	firstLeader    = "the first leader"
 	successor      = "a candidate, and then the successor of worker2"
 	formerLeader   = "a former leader, and then the successor of worker2"
-	stoppingLeader = "a leader whose context has ended"
+	stoppingLeader = "a leader whose context is canceled"
 )
 
 // runUntilFault lets worker 1 go through a role up to its second result, with faults from a chosen call on. It
@@ -346,7 +346,7 @@ func (j *job) run(w *worker) *worker {
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		if line := j.story.add(w.name, "Run() returns %v", err); w.ctx.Err() == nil {
-			j.breaks([]int{line}, "rule 4: Run of %s has returned, although its context has not ended", w.name)
+			j.breaks([]int{line}, "rule 4: Run of %s has returned, although its context is not canceled", w.name)
 		}
 		w.returned.Store(true)
 	}()
@@ -487,7 +487,7 @@ func (j *job) stop(w *worker) moment {
 		return began
 	}
 	if line := j.cancel(w); !j.await(limit, w.returned.Load) {
-		j.story.fail([]int{line}, "rule 4: Run of %s did not return within %v after its context ended", w.name, limit)
+		j.story.fail([]int{line}, "rule 4: Run of %s did not return within %v after its context was canceled", w.name, limit)
 	}
 	return began
 }

@@ -31,7 +31,7 @@ const (
 	// lostRequest lets the call time out after it was sent. The store performs it only after deliver.
 	lostRequest fault = "request lost"
 	// lostAnswer lets the store perform the call, and lets the call time out without the answer.
-	lostAnswer fault = "answer lost"
+	lostAnswer fault = "response lost"
 )
 
 // failures are the faults after which a call returns an error.

@@ -138,7 +138,7 @@ func TestRequestArrivesLate(t *testing.T) {
 		}
 		moments := []string{"after order A was sent again", "after the hall is sold out"}
 		if !a.isAnswered() {
-			moments = append(moments, "after the next call of office1", "after office1 has answered")
+			moments = append(moments, "after the next call of office1", "after office1 has responded")
 		}
 		moment := choose(h.story, "the request arrives", moments...)
 		reach := func(now string) {
@@ -151,7 +151,7 @@ func TestRequestArrivesLate(t *testing.T) {
 		h.awaitPause(a)
 		reach("after the next call of office1")
 		h.resume(a, plan{})
-		reach("after office1 has answered")
+		reach("after office1 has responded")
 		h.serve(choose(h.story, "then", "A", "B A"))
 		reach("after order A was sent again")
 		h.serve("others")
@@ -328,7 +328,7 @@ func (h *hall) resume(a *attempt, next plan) {
 	await(patience+time.Second, a.isAnswered)
 	a.office.resume(plan{})
 	if !await(patience, a.isAnswered) {
-		h.story.fail([]int{a.sent}, "rule 4: %s does not answer, although its fault is over", a.office.name)
+		h.story.fail([]int{a.sent}, "rule 4: %s does not respond, although its fault is over", a.office.name)
 	}
 	h.checkAnswers()
 }
@@ -336,7 +336,7 @@ func (h *hall) resume(a *attempt, next plan) {
 // mustAnswer waits for the answer of an office without a fault, checks it, and returns a.
 func (h *hall) mustAnswer(a *attempt) *attempt {
 	if !await(patience, a.isAnswered) {
-		h.story.fail([]int{a.sent}, "rule 4: %s has no fault, but did not answer within %v", a.office.name, patience)
+		h.story.fail([]int{a.sent}, "rule 4: %s has no fault, but did not respond within %v", a.office.name, patience)
 	}
 	if !a.hasSeat() && !a.isSoldOut() {
 		h.story.fail([]int{a.line}, "rule 4: %s has no fault, but did not serve order %s", a.office.name, a.order)

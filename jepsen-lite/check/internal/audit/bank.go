@@ -117,7 +117,7 @@ func (b *bankState) checkView(op *history.Op, seen []history.Item, c *verdict.Co
 		n, ok := balance(item.Value)
 		switch {
 		case !ok:
-			return verdict.Violationf([]*history.Op{op}, "%s at %s shows %s for account %s, which is no balance", op.Kind, show.Time(op.Start), show.Text(item.Value), show.Text(item.Key))
+			return verdict.Violationf([]*history.Op{op}, "%s at %s shows %s for account %s, which is not a balance", op.Kind, show.Time(op.Start), show.Text(item.Value), show.Text(item.Key))
 		case n < 0:
 			return verdict.Violationf([]*history.Op{op}, "%s at %s shows account %s overdrawn: %d", op.Kind, show.Time(op.Start), show.Text(item.Key), n)
 		}

@@ -43,9 +43,9 @@ func Lock(r *record.Record) verdict.Result {
 		}
 	}
 	if writes == 0 {
-		return verdict.Result{Verdict: verdict.Invalid, Compared: c, Sentence: "no write was guarded by a fence, so nothing shows whether fences hold"}
+		return verdict.Result{Verdict: verdict.Invalid, Compared: c, Sentence: "no write used a fencing token, so fencing was not tested"}
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "fences", Sentence: fmt.Sprintf("%d holders of %d locks, and %d writes that their fences guarded", c.Ops-writes, len(holders), writes)}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "fences", Sentence: fmt.Sprintf("%d holders of %d locks, and %d writes with fencing tokens", c.Ops-writes, len(holders), writes)}
 }
 
 // checkFences checks that the fences of a lock are unique and grow from holder to holder.
@@ -53,12 +53,12 @@ func checkFences(k record.Ref, holders []*history.Op) *verdict.Violation {
 	by := map[uint64]*history.Op{}
 	for _, op := range holders {
 		if other := by[op.Fence]; other != nil {
-			return verdict.Violationf([]*history.Op{other, op}, "lock %s was given to two holders with fence %d", k, op.Fence)
+			return verdict.Violationf([]*history.Op{other, op}, "lock %s was given to two holders with fencing token %d", k, op.Fence)
 		}
 		by[op.Fence] = op
 	}
 	return inOrder(holders, func(op *history.Op) uint64 { return op.Fence }, func(old, op *history.Op) *verdict.Violation {
-		return verdict.Violationf([]*history.Op{old, op}, "lock %s was taken at %s with fence %d, but at %s, before, with fence %d", k, show.Time(op.Start), op.Fence, show.Time(old.Stop), old.Fence)
+		return verdict.Violationf([]*history.Op{old, op}, "lock %s was acquired at %s with fencing token %d, but earlier, at %s, with token %d", k, show.Time(op.Start), op.Fence, show.Time(old.Stop), old.Fence)
 	})
 }
 
@@ -66,7 +66,7 @@ func checkFences(k record.Ref, holders []*history.Op) *verdict.Violation {
 // revisions.
 func checkGuardedWrites(k record.Ref, writes []*history.Op) *verdict.Violation {
 	v := inOrder(writes, func(op *history.Op) uint64 { return op.Guard }, func(old, op *history.Op) *verdict.Violation {
-		return verdict.Violationf([]*history.Op{old, op}, "a write guarded by fence %d of %s happened at %s; one with fence %d had happened before, at %s", op.Guard, k, show.Time(op.Start), old.Guard, show.Time(old.Stop))
+		return verdict.Violationf([]*history.Op{old, op}, "a write with fencing token %d of %s succeeded at %s, after one with token %d at %s", op.Guard, k, show.Time(op.Start), old.Guard, show.Time(old.Stop))
 	})
 	if v != nil || slices.ContainsFunc(writes, func(op *history.Op) bool { return record.Revision(op) == 0 }) {
 		return v
@@ -74,7 +74,7 @@ func checkGuardedWrites(k record.Ref, writes []*history.Op) *verdict.Violation {
 	byRevision := slices.SortedFunc(slices.Values(writes), func(a, b *history.Op) int { return cmp.Compare(record.Revision(a), record.Revision(b)) })
 	for i := 1; i < len(byRevision); i++ {
 		if old, op := byRevision[i-1], byRevision[i]; old.Guard > op.Guard {
-			return verdict.Violationf([]*history.Op{old, op}, "revision %d was written with fence %d of %s, and revision %d, after it, with fence %d", record.Revision(old), old.Guard, k, record.Revision(op), op.Guard)
+			return verdict.Violationf([]*history.Op{old, op}, "revision %d was written with fencing token %d of %s, and the later revision %d with token %d", record.Revision(old), old.Guard, k, record.Revision(op), op.Guard)
 		}
 	}
 	return nil

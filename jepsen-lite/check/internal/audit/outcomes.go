@@ -95,7 +95,7 @@ func wrongCode(op *history.Op) *verdict.Violation {
 // servedWeaker returns a violation if a read was served below the level that was asked for.
 func servedWeaker(op *history.Op) *verdict.Violation {
 	if op.Mode == "ap" && op.Kind == history.Get && op.OK() && record.Asked(op) == "strong" {
-		return verdict.Violationf([]*history.Op{op}, "get asked for strong at %s and was answered by %s, which is ap and cannot promise it", show.Time(op.Start), show.Text(op.Keyspace))
+		return verdict.Violationf([]*history.Op{op}, "get asked for strong at %s and was served by %s, which is ap and cannot guarantee it", show.Time(op.Start), show.Text(op.Keyspace))
 	}
 	if op.Write() || !op.OK() || op.Served == "" || !record.Weaker(op) {
 		return nil
@@ -142,7 +142,7 @@ func Levels(r *record.Record) verdict.Result {
 		}
 		v := servedWeaker(op)
 		if op.Served == "" {
-			v = verdict.Violationf([]*history.Op{op}, "%s of %s asked for %s at %s, and its answer does not say what it was served", op.Kind, record.KeyOf(op), record.Asked(op), show.Time(op.Start))
+			v = verdict.Violationf([]*history.Op{op}, "%s of %s asked for %s at %s, and its response does not report the level served", op.Kind, record.KeyOf(op), record.Asked(op), show.Time(op.Start))
 		}
 		if v != nil {
 			return v.Result("proofs").With(c)
@@ -173,9 +173,9 @@ func Raft(r *record.Record) verdict.Result {
 		case first == nil:
 			leaders[in] = op
 		case first.ServedBy != op.ServedBy:
-			v := verdict.Violationf([]*history.Op{first, op}, "%s and %s both answered as leader of group %s of %s in term %d", show.Text(first.ServedBy), show.Text(op.ServedBy), show.Text(op.Group), show.Text(op.Keyspace), op.Term)
+			v := verdict.Violationf([]*history.Op{first, op}, "%s and %s both responded as leader of group %s of %s in term %d", show.Text(first.ServedBy), show.Text(op.ServedBy), show.Text(op.Group), show.Text(op.Keyspace), op.Term)
 			return v.Result("answers").With(c)
 		}
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "answers", Sentence: fmt.Sprintf("%d answers of leaders of %d terms, one leader each", c.Ops, len(leaders))}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "answers", Sentence: fmt.Sprintf("%d responses from leaders in %d terms, one leader per term", c.Ops, len(leaders))}
 }

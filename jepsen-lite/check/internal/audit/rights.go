@@ -51,7 +51,7 @@ func servedWithoutRight(r *record.Record, op *history.Op) *verdict.Violation {
 	case op.Kind == history.Scan || op.Key == "":
 		target = "on " + show.Text(op.Keyspace)
 	}
-	return verdict.Violationf(ops, "%s %s was served at %s, although client %d has no right to it", op.Kind, target, show.Time(op.Stop), op.Process)
+	return verdict.Violationf(ops, "%s %s was served at %s, although client %d has no permission for it", op.Kind, target, show.Time(op.Stop), op.Process)
 }
 
 // keyValue is a value of a key.
@@ -83,7 +83,7 @@ func forbiddenValueSeen(r *record.Record) *verdict.Violation {
 		values, _ := op.Seen()
 		for _, value := range values {
 			if w := puts[keyValue{record.KeyOf(op), value}]; w != nil {
-				return verdict.Violationf([]*history.Op{w, op}, "%s, which client %d had no right to write", show.Read(op), w.Process)
+				return verdict.Violationf([]*history.Op{w, op}, "%s, which client %d had no permission to write", show.Read(op), w.Process)
 			}
 		}
 	}
@@ -92,7 +92,7 @@ func forbiddenValueSeen(r *record.Record) *verdict.Violation {
 			k := record.Ref{Keyspace: d.Keyspace, Key: d.Key}
 			for _, value := range record.ValuesIn(&d) {
 				if w := puts[keyValue{k, value}]; w != nil {
-					return verdict.Violationf([]*history.Op{w}, "%s holds %s of %s, which client %d had no right to write", show.Text(rep.Node), show.Text(value), k, w.Process)
+					return verdict.Violationf([]*history.Op{w}, "%s holds %s of %s, which client %d had no permission to write", show.Text(rep.Node), show.Text(value), k, w.Process)
 				}
 			}
 		}

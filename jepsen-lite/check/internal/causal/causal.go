@@ -286,7 +286,7 @@ func (o *order) reappeared(r int) *verdict.Violation {
 		}
 		if _, w := o.supersededValue(n.keyOps, a, n.seen); w != nil {
 			return verdict.Violationf([]*history.Op{w, gone, n.op},
-				"%s (session %s), which the same session had seen to be gone at %s", show.Read(n.op), show.Text(n.op.Session), show.Time(gone.Start))
+				"%s (session %s), which the same session had found deleted at %s", show.Read(n.op), show.Text(n.op.Session), show.Time(gone.Start))
 		}
 	}
 	return nil

@@ -169,7 +169,7 @@ func (o *order) tooEarlyAP(r int, puts []*history.Op) (left int, v *verdict.Viol
 		left++
 		if o.lacks(i, r) {
 			ttl := time.Duration(w.TTL) * time.Millisecond
-			return left, verdict.Violationf(append(o.path(i, r), w), "%s; %s, which is in its causal past, was put at %s for %v, and that is not over at %s",
+			return left, verdict.Violationf(append(o.path(i, r), w), "%s; %s, which is in its causal past, was put at %s for %v, and had not expired at %s",
 				show.Read(n.op), show.Text(w.Call.Value), show.Time(w.Start), ttl, show.Time(n.op.Stop))
 		}
 	}
@@ -189,7 +189,7 @@ func (e *expiry) tooLateAP(op *history.Op, puts []*history.Op) *verdict.Violatio
 	seen, _ := op.Seen()
 	for _, w := range puts {
 		if by := e.expiryDeadlineAP(w, op.Begin); slices.Contains(seen, w.Call.Value) && op.Start > by {
-			return verdict.Violationf([]*history.Op{w, op}, "%s, put at %s for %v, and it should have been gone everywhere at %s",
+			return verdict.Violationf([]*history.Op{w, op}, "%s, put at %s for %v, and it should have expired everywhere at %s",
 				show.Read(op), show.Time(w.Start), time.Duration(w.TTL)*time.Millisecond, show.Time(by))
 		}
 	}
@@ -236,7 +236,7 @@ func (e *expiry) shownAgainBy(k record.Ref, w *history.Op, reads []*history.Op) 
 		case there && gone != nil && w.Volatile && crashBetween(e.r.History, shown, op): // it may have lost the put or its delete
 			shown, gone = op, nil
 		case there && gone != nil && gone.End < op.Begin:
-			return verdict.Violationf([]*history.Op{w, gone, op}, "%s, which %s had shown to be gone at %s", show.Read(op), show.Text(op.ServedBy), show.Time(gone.Stop))
+			return verdict.Violationf([]*history.Op{w, gone, op}, "%s, which %s had shown as expired at %s", show.Read(op), show.Text(op.ServedBy), show.Time(gone.Stop))
 		case there && (shown == nil || op.End < shown.End):
 			shown = op
 		case !there && (len(seen) == 0 || e.r.HasSiblingsPolicy(k.Keyspace)) && shown != nil && shown.End < op.Begin && (gone == nil || op.End < gone.End):

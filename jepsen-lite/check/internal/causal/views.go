@@ -100,11 +100,11 @@ func (c *cuts) checkScan(op *history.Op, keys []string, seen vector) (*verdict.V
 	}
 	for i, page := range op.Vectors {
 		if page != op.Vectors[0] {
-			return verdict.Violationf(nil, "has a page of %s, and page %d is of %s", op.Vectors[0], i+1, page), nil
+			return verdict.Violationf(nil, "has a page at vector %s, but page %d is at %s", op.Vectors[0], i+1, page), nil
 		}
 	}
 	if d := v.beyond(seen); d.n > 0 && record.AtLeastCausal(op) {
-		return verdict.Violationf([]*history.Op{c.byDot[op.Keyspace][d]}, "(session %s) is of a vector without %s, which its session had written or seen", show.Text(op.Session), d), nil
+		return verdict.Violationf([]*history.Op{c.byDot[op.Keyspace][d]}, "(session %s) has a version vector without %s, which its session had written or seen", show.Text(op.Session), d), nil
 	}
 	if v := c.missingCause(record.GroupOf(op), v, op.End); v != nil {
 		return v, nil

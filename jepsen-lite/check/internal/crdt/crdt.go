@@ -104,7 +104,7 @@ func checkTyped(r *record.Record, policy, claim string, checkerOf func(record.Re
 		states += replicas
 		compareTyped(r, &c, t)
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "answers and dumps", Sentence: fmt.Sprintf(claim, states, len(keys))}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "responses and dumps", Sentence: fmt.Sprintf(claim, states, len(keys))}
 }
 
 // checkDumps checks the key on each replica that must hold it, by the operations up to the dumps.
@@ -164,7 +164,7 @@ func Counters(r *record.Record) verdict.Result {
 				sum := new(big.Int)
 				if d != nil && d.Value != nil {
 					if _, ok := sum.SetString(*d.Value, 10); !ok {
-						return verdict.Violationf(nil, "after the heal %s holds %s for the counter %s, which is no number", show.Text(rep.Node), show.Text(*d.Value), k)
+						return verdict.Violationf(nil, "after the heal %s holds %s for the counter %s, which is not a number", show.Text(rep.Node), show.Text(*d.Value), k)
 					}
 				}
 				return t.checkSum(k, afterHeal(rep), sum, fmt.Sprintf("after the heal %s holds %s", show.Text(rep.Node), sum))
@@ -192,7 +192,7 @@ func sumSeen(op *history.Op) *big.Int {
 
 func showSum(sum *big.Int) string {
 	if sum == nil {
-		return "what is no number"
+		return "a value that is not a number"
 	}
 	return sum.String()
 }

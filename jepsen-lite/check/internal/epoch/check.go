@@ -46,7 +46,7 @@ func (x *Index) Check(timelines *record.Record) verdict.Result {
 	if v := x.checkClientsGoOn(); v != nil {
 		return v.Result("calls").With(c)
 	}
-	sentence := fmt.Sprintf("%d restores took %d acknowledged writes back; no revision was used again, and the clients noticed", len(x.h.Restores), x.takenBack())
+	sentence := fmt.Sprintf("%d restores rolled back %d acknowledged writes; no revision was reused, and the clients noticed", len(x.h.Restores), x.takenBack())
 	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "revisions", Sentence: sentence}
 }
 
@@ -91,9 +91,9 @@ func (g group) checkCuts() (reused, unfit *verdict.Violation) {
 		case c.Next <= used && c.Estimated:
 			return nil, c.tooLow()
 		case c.Next <= used:
-			return verdict.Violationf(nil, "after %s group %d goes on at revision %d, but it had reached %d before", c, c.Shard, c.Next, used), nil
+			return verdict.Violationf(nil, "after %s group %d continues at revision %d, but it had reached %d before", c, c.Shard, c.Next, used), nil
 		case c.Copied > 0 && c.Kept < earlier:
-			return nil, verdict.Violationf(nil, "%s goes on from a replica of group %d that had not applied the previous restore", c, c.Shard)
+			return nil, verdict.Violationf(nil, "%s continues from a replica of group %d that had not applied the previous restore", c, c.Shard)
 		}
 		earlier = c.Next
 	}
@@ -121,9 +121,9 @@ func (k *keyspace) checkRevision(op *history.Op) (reused, unfit *verdict.Violati
 	case epoch > last && g[last].Estimated:
 		return nil, g[last].tooLow()
 	case epoch > last:
-		return verdict.Violationf([]*history.Op{op}, "%s, and after %s its group goes on at %d, so numbers are used again", what, g[last], g[last].Next), nil
+		return verdict.Violationf([]*history.Op{op}, "%s, and after %s its group continues at %d, so revisions are reused", what, g[last], g[last].Next), nil
 	case epoch < first && !namesKeyRevision(op):
-		return verdict.Violationf([]*history.Op{op}, "%s, although its group has gone on at %d since %s", what, g[first-1].Next, g[first-1]), nil
+		return verdict.Violationf([]*history.Op{op}, "%s, although its group has continued at %d since %s", what, g[first-1].Next, g[first-1]), nil
 	}
 	return nil, nil
 }
@@ -138,7 +138,7 @@ func (k *keyspace) checkGap(op *history.Op) *verdict.Violation {
 	passed := max(op.From, 1) - 1
 	for _, ch := range op.Changes {
 		if epoch := g.epochOf(ch.Revision); epoch > g.epochOf(passed) && g.lacks(epoch, passed) {
-			return verdict.Violationf([]*history.Op{op}, "the watch begun at %s went on from revision %d to %d without an error, although %s had taken the first back",
+			return verdict.Violationf([]*history.Op{op}, "the watch begun at %s continued from revision %d to %d without an error, although %s had rolled back the first",
 				show.Time(op.Start), passed, ch.Revision, g[epoch-1])
 		}
 		passed = ch.Revision
@@ -162,9 +162,9 @@ func (x *Index) checkNoticed(op *history.Op, k *keyspace) *verdict.Violation {
 		}
 		what := fmt.Sprintf("the watch begun at %s stayed at revision %d", show.Time(op.Start), rev)
 		if op.Kind == history.Hold {
-			what = fmt.Sprintf("the holder of lock %s with fence %d was not told of its loss", record.KeyOf(op), rev)
+			what = fmt.Sprintf("the holder of lock %s with fencing token %d was not notified of its loss", record.KeyOf(op), rev)
 		}
-		return verdict.Violationf([]*history.Op{op}, "%s until %s, although %s had taken that back, and there was no fault for %v from %s",
+		return verdict.Violationf([]*history.Op{op}, "%s until %s, although %s had rolled that back, and there was no fault for %v from %s",
 			what, show.Time(op.Stop), r, noticeTime, show.Time(since))
 	}
 	return nil
@@ -194,7 +194,7 @@ func (x *Index) checkClientsGoOn() *verdict.Violation {
 		}
 		calls := refused[op.Process]
 		if len(calls) >= maxRefusals && calls[len(calls)-1].Start-calls[0].Start >= noticeTime {
-			return verdict.Violationf([]*history.Op{calls[0], op}, "client %d has not gone on after a restore: from %s to %s it wrote and watched nothing, and %d calls were refused, the last with %s",
+			return verdict.Violationf([]*history.Op{calls[0], op}, "client %d did not recover after a restore: from %s to %s it wrote and watched nothing, and %d calls were refused, the last with %s",
 				op.Process, show.Time(calls[0].Start), show.Time(op.Start), len(calls), show.Code(op))
 		}
 	}

@@ -20,7 +20,7 @@ func (k *keyspace) checkGapAP(op *history.Op) *verdict.Violation {
 	}
 	g, known := k.groupOf(op)
 	if first, last, _ := k.epochsOfActors(op); known && first < last && first < len(g) {
-		return verdict.Violationf([]*history.Op{op}, "the watch begun at %s went on without an error from writes before %s to later ones",
+		return verdict.Violationf([]*history.Op{op}, "the watch begun at %s continued without an error from writes before %s to later ones",
 			show.Time(op.Start), g[first])
 	}
 	return nil

@@ -120,7 +120,7 @@ func (x *Index) addRestores() *verdict.Violation {
 		c := cut{Restore: r, number: len(k.all), membersDown: x.membersDown(r)}
 		switch {
 		case x.h.Order == history.SessionOrder:
-			return verdict.Violationf(nil, "restores can be judged only if the history orders all operations")
+			return verdict.Violationf(nil, "restores can be checked only if the history orders all operations")
 		case len(r.Groups) == 0:
 			return verdict.Violationf(nil, "the outcome of %s is unknown", c)
 		case k.ap != (r.Mode == "ap"):

@@ -34,7 +34,7 @@ func ExactlyOnce(r *record.Record) verdict.Result {
 	}
 	return verdict.Result{
 		Verdict: verdict.Pass, Compared: c, Stage: "requests and counters",
-		Sentence: fmt.Sprintf("%d requests that were sent again were answered as before; %d counters are the sums of their incrs", c.Repeats, counters),
+		Sentence: fmt.Sprintf("%d retried requests got their original responses; %d counters are the sums of their incrs", c.Repeats, counters),
 	}
 }
 
@@ -51,7 +51,7 @@ func answeredTwice(r *record.Record, c *verdict.Compared) *verdict.Violation {
 			c.Ops++
 			c.Repeats++
 			if a, b := comparableAnswer(old), comparableAnswer(op); a != b {
-				return verdict.Violationf([]*history.Op{old, op}, "request %s (%s of %s) was sent twice, and answered %s and %s", show.Text(op.Request), op.Kind, record.KeyOf(op), a, b)
+				return verdict.Violationf([]*history.Op{old, op}, "request %s (%s of %s) was sent twice, and returned %s and %s", show.Text(op.Request), op.Kind, record.KeyOf(op), a, b)
 			}
 			continue
 		}

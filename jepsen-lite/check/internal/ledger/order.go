@@ -27,7 +27,7 @@ func (l *Ledger) proveOrder() verdict.Proof {
 		return verdict.Proof{Wrong: v}
 	}
 	if over, late := firstLate(places, func(p *placement) any { return p.group }); late != nil {
-		return verdict.Proof{Wrong: verdict.Violationf([]*history.Op{over.op, late.op}, "%s at %s is at revision %d, but %s at %s, which had ended before, is at revision %d",
+		return verdict.Proof{Wrong: verdict.Violationf([]*history.Op{over.op, late.op}, "%s at %s is at revision %d, but %s at %s, which had completed earlier, is at revision %d",
 			late.op.Kind, atKey(late.op), late.lo, over.op.Kind, atKey(over.op), over.at)}
 	}
 	return verdict.Proof{Proved: enough}

@@ -95,7 +95,7 @@ func (l *Ledger) checkRemovals(key string) *verdict.Violation {
 				}
 			}
 			if gone > removers {
-				return verdict.Violationf([]*history.Op{v.op()}, "%s was gone at revision %d: %d times by then without an acknowledged delete, and %d deletes without outcome had been called",
+				return verdict.Violationf([]*history.Op{v.op()}, "%s was absent at revision %d; it had disappeared %d times without an acknowledged delete, but only %d deletes had an unknown outcome",
 					record.Ref{Keyspace: l.keyspace, Key: key}, v.rev, gone, removers)
 			}
 		}
@@ -211,7 +211,7 @@ func (l *Ledger) CheckResurrected(k record.Ref, rep record.Dump) *verdict.Violat
 	}
 	for _, v := range l.keys[k.Key] {
 		if v.gone && v.rev > *d.Revision {
-			return verdict.Violationf(append(l.r.WritersOf(k, have), v.op()), "%s of %s (revision %d) is back: after the heal %s holds it, and at revision %d the key was seen to be gone",
+			return verdict.Violationf(append(l.r.WritersOf(k, have), v.op()), "%s of %s (revision %d) is back: after the heal %s holds it, and at revision %d the key was absent",
 				show.Text(have[0]), k, *d.Revision, show.Text(rep.Node), v.rev)
 		}
 	}

@@ -55,11 +55,11 @@ func (l *Ledger) checkScan(op *history.Op) *verdict.Violation {
 		case i > 0 && !record.ScannedBefore(op, op.Items[i-1].Key, item.Key):
 			return verdict.Violationf([]*history.Op{op}, "the scan at %s shows %s after %s", show.Time(op.Start), show.Text(item.Key), show.Text(op.Items[i-1].Key))
 		case item.Revision > rev:
-			return verdict.Violationf([]*history.Op{op}, "the scan at %s is of revision %d and shows revision %d of %s", show.Time(op.Start), rev, item.Revision, show.Text(item.Key))
+			return verdict.Violationf([]*history.Op{op}, "the scan at %s reads revision %d and shows revision %d of %s", show.Time(op.Start), rev, item.Revision, show.Text(item.Key))
 		case !l.r.InScan(op, item.Key):
 			return verdict.Violationf([]*history.Op{op}, "the scan of %s at %s shows %s", show.Text(op.Prefix), show.Time(op.Start), show.Text(item.Key))
 		case ok && item.Revision != 0 && v.rev != item.Revision:
-			return verdict.Violationf([]*history.Op{v.op(), op}, "the scan at %s is of revision %d and shows %s for %s (revision %d), but revision %d (%s) was there",
+			return verdict.Violationf([]*history.Op{v.op(), op}, "the scan at %s reads revision %d and shows %s for %s (revision %d), but revision %d (%s) was there",
 				show.Time(op.Start), rev, show.Text(item.Value), show.Text(item.Key), item.Revision, v.rev, v.describe())
 		}
 	}
@@ -68,7 +68,7 @@ func (l *Ledger) checkScan(op *history.Op) *verdict.Violation {
 		if _, shown := items[key]; shown || !ok || v.gone || !l.r.InScan(op, key) {
 			continue
 		}
-		return verdict.Violationf([]*history.Op{v.op(), op}, "the scan at %s is of revision %d and does not show %s, which held %s (revision %d)",
+		return verdict.Violationf([]*history.Op{v.op(), op}, "the scan at %s reads revision %d and does not show %s, which held %s (revision %d)",
 			show.Time(op.Start), rev, show.Text(key), v.describe(), v.rev)
 	}
 	return nil

@@ -127,7 +127,7 @@ func refutation(acts []record.Act, res linearize.Result) *verdict.Violation {
 	}
 	stuck := &acts[res.Stuck]
 	if len(res.Order) == 0 {
-		return verdict.Violationf([]*history.Op{stuck.Op}, "no order explains all answers: at the beginning %s holds nothing, and %s does not fit", stuck.Ref(), identify(stuck))
+		return verdict.Violationf([]*history.Op{stuck.Op}, "no order explains all responses: at the beginning %s holds nothing, and %s does not fit", stuck.Ref(), identify(stuck))
 	}
 	var state record.Register
 	for _, i := range res.Order {
@@ -137,7 +137,7 @@ func refutation(acts []record.Act, res linearize.Result) *verdict.Violation {
 	if state.Present {
 		value = show.Text(state.Value)
 	}
-	return verdict.Violationf([]*history.Op{last.Op, stuck.Op}, "no order explains all answers: after %d operations, the last of them %s, %s holds %s, and %s does not fit",
+	return verdict.Violationf([]*history.Op{last.Op, stuck.Op}, "no order explains all responses: after %d operations, the last of them %s, %s holds %s, and %s does not fit",
 		len(res.Order), identify(last), stuck.Ref(), value, identify(stuck))
 }
 

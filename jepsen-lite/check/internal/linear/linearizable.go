@@ -155,7 +155,7 @@ func combine(ds []decision, wrong *verdict.Violation) keyVerdict {
 	for _, d := range ds {
 		names = append(names, d.stage)
 		if d.legal != ds[0].legal {
-			v := verdict.Violationf(nil, "our own stages disagree: %s says linearizable %t, %s says %t", ds[0].stage, ds[0].legal, d.stage, d.legal)
+			v := verdict.Violationf(nil, "the checker's stages disagree: %s says linearizable %t, %s says %t", ds[0].stage, ds[0].legal, d.stage, d.legal)
 			for _, e := range ds {
 				if e.found != nil {
 					v.Ops = e.found.Ops
@@ -221,7 +221,7 @@ func (out keyVerdict) withGroupOrder(proof verdict.Proof, acts []record.Act, sev
 		// The ledger does not replay these acts, so it neither contradicts a search nor replaces one.
 	case proof.Proved && out.verdict == verdict.Fail:
 		out.verdict = verdict.Invalid
-		out.found = verdict.Violationf(out.found.Ops, "our own stages disagree: the ledger shows an order, and %s says there is none: %s", out.stage, out.found.Sentence)
+		out.found = verdict.Violationf(out.found.Ops, "the checker's stages disagree: the ledger shows an order, and %s says there is none: %s", out.stage, out.found.Sentence)
 	case proof.Proved && out.verdict != verdict.Invalid:
 		out.verdict, out.stage, out.found = verdict.Pass, strings.TrimSuffix("ledger and "+out.stage, " and none"), nil
 	case out.verdict == verdict.Pass && several:
@@ -251,5 +251,5 @@ func (ck *Checker) summary(rulings map[verdict.Verdict][]record.Ref, stages map[
 	for _, s := range slices.Sorted(maps.Keys(stages)) {
 		how = append(how, fmt.Sprintf("%d by %s", stages[s], s))
 	}
-	return verdict.Result{Verdict: verdict.Pass, Sentence: fmt.Sprintf("%d keys, each with an order that explains all answers: %s", len(rulings[verdict.Pass]), strings.Join(how, ", ")), Stage: strings.Join(slices.Sorted(maps.Keys(stages)), ", ")}
+	return verdict.Result{Verdict: verdict.Pass, Sentence: fmt.Sprintf("%d keys, each with an order that explains all responses: %s", len(rulings[verdict.Pass]), strings.Join(how, ", ")), Stage: strings.Join(slices.Sorted(maps.Keys(stages)), ", ")}
 }

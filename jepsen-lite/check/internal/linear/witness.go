@@ -268,7 +268,7 @@ func realTime(line []*ranked) *verdict.Violation {
 	var late *ranked
 	for _, a := range line {
 		if late != nil && a.Return < late.Call {
-			return verdict.Violationf([]*history.Op{a.Op, late.Op}, "%s at %s has revision %d of %s; revision %d was answered %s",
+			return verdict.Violationf([]*history.Op{a.Op, late.Op}, "%s at %s has revision %d of %s; revision %d was returned %s",
 				late.Op.Kind, show.Time(late.Op.Start), late.rank.rev, a.Ref(), a.rank.rev, show.Before(late.Op.Start-a.Op.Stop))
 		}
 		if late == nil || a.Call > late.Call {

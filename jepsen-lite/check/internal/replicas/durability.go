@@ -15,7 +15,7 @@ import (
 // a later write that superseded it.
 func (ck *Checker) Durability() verdict.Result {
 	values := func(k record.Ref) int { return ck.acknowledged(k, false) }
-	return ck.checkReplicas(values, ck.lostWrite, "%d times an acknowledged write was looked for, and was there or superseded")
+	return ck.checkReplicas(values, ck.lostWrite, "%d checks found each acknowledged write present or superseded")
 }
 
 // checkReplicas checks what the replicas hold of each key after the heal. looked returns the number
@@ -175,7 +175,7 @@ func (ck *Checker) superseded(k record.Ref, by ...*history.Op) map[*history.Op]b
 // in the context of a write that was acknowledged or is itself on the replica.
 func (ck *Checker) Resurrection() verdict.Result {
 	deletes := func(k record.Ref) int { return ck.acknowledged(k, true) }
-	return ck.checkReplicas(deletes, ck.resurrected, "%d times a key was looked for that had been deleted, and held nothing older than that")
+	return ck.checkReplicas(deletes, ck.resurrected, "%d checks of deleted keys found no value from before the delete")
 }
 
 // resurrected looks for a value on a replica that had been deleted.
@@ -213,7 +213,7 @@ func (ck *Checker) resurrectedOnAP(k record.Ref, rep record.Dump) *verdict.Viola
 		}
 	}
 	if v, w, gone := ck.causal.SeenGone(k, have, ck.mayShowLostDelete); w != nil {
-		return verdict.Violationf([]*history.Op{w, gone}, "%s of %s is back: after the heal %s holds it, and session %s had seen at %s that it was gone",
+		return verdict.Violationf([]*history.Op{w, gone}, "%s of %s is back: after the heal %s holds it, and session %s had seen at %s that it was deleted",
 			show.Text(v), k, show.Text(rep.Node), show.Text(gone.Session), show.Time(gone.Start))
 	}
 	return nil
@@ -237,7 +237,7 @@ func (ck *Checker) mayShowLostDelete(read *history.Op) bool {
 // siblings keyspace until it is superseded. The checker durability does the same for all writes.
 // This one reports only writes that were lost while a concurrent one was kept.
 func (ck *Checker) Siblings() verdict.Result {
-	return ck.checkReplicas(ck.concurrentWrites, ck.lostSibling, "%d times one of several concurrent writes was looked for, and was there or superseded")
+	return ck.checkReplicas(ck.concurrentWrites, ck.lostSibling, "%d checks found each concurrent write present or superseded")
 }
 
 // concurrentWrites returns the number of acknowledged writes of a siblings keyspace that were
@@ -275,7 +275,7 @@ func (ck *Checker) lostSibling(k record.Ref, rep record.Dump) *verdict.Violation
 		older := ck.superseded(k, op)
 		for _, other := range now {
 			if !older[other] {
-				return verdict.Violationf([]*history.Op{op, other}, "%s and %s of %s were written side by side, and after the heal %s holds %s alone",
+				return verdict.Violationf([]*history.Op{op, other}, "%s and %s of %s were written concurrently, but after the heal %s holds only %s",
 					show.Write(op), show.Write(other), k, show.Text(rep.Node), show.All(have))
 			}
 		}

@@ -81,7 +81,7 @@ func Availability(r *record.Record) verdict.Result {
 	if v := cmp.Or(refusedSession(r), stuckWatch(r)); v != nil {
 		return v.Result("sessions").With(c)
 	}
-	sentence := fmt.Sprintf("%d calls on sides of cuts and after the last heal, and no kind of them was refused for long", owed)
+	sentence := fmt.Sprintf("%d calls during partitions and after the last heal, with no unexpected outage", owed)
 	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "calls", Sentence: sentence + clientSummary(r)}
 }
 
@@ -198,9 +198,9 @@ func (s split) requiredPlace(op *history.Op) string {
 	case op.Mode == "cp" && !byMajority(op) && level != "eventual":
 		return ""
 	case most:
-		return "on the side of a cut that has a majority"
+		return "on the majority side of a partition"
 	}
-	return "on a side of a cut without a majority"
+	return "on a minority side of a partition"
 }
 
 // servedWithoutMajority returns a violation if a call that needs a majority was served by a node on
@@ -210,7 +210,7 @@ func (s split) servedWithoutMajority(op *history.Op) *verdict.Violation {
 	if side == "" || s.majority(side) || !s.placed[op.Keyspace] || !op.OK() || !byMajority(op) || op.Begin <= s.Since || op.End > s.Until {
 		return nil
 	}
-	return verdict.Violationf([]*history.Op{op}, "%s on %s%s at %s takes a majority, and was served by %s, on the smaller side of the cut %s",
+	return verdict.Violationf([]*history.Op{op}, "%s on %s%s at %s requires a majority, but was served by %s, on the minority side of the partition %s",
 		op.Kind, show.Text(op.Keyspace), describeLevel(op), show.Time(op.Start), show.Text(op.ServedBy), s.Detail)
 }
 

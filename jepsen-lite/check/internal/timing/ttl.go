@@ -150,7 +150,7 @@ func tooEarly(k record.Ref, a *record.Act, lives []lifetime) (v *verdict.Violati
 	if last == nil {
 		return nil, false // no write had certainly happened before
 	}
-	return verdict.Violationf([]*history.Op{last.op, a.Op}, "%s at %s found nothing of %s; %s was put at %s for %v, and that is not over at %s",
+	return verdict.Violationf([]*history.Op{last.op, a.Op}, "%s at %s found nothing of %s; %s was put at %s for %v, and had not expired at %s",
 		a.Op.Kind, show.Time(a.Op.Start), k, show.Text(last.op.Call.Value), show.Time(last.op.Start), last.ttl, show.Time(a.Op.Stop)), false
 }
 
@@ -213,7 +213,7 @@ func readAgain(r *record.Record, k record.Ref, lives []lifetime) *verdict.Violat
 		}
 		for i := range r.Acts[k] {
 			if a := &r.Acts[k][i]; a.Reads && !a.Absent && a.Seen == value && a.Call > ended.Return {
-				return verdict.Violationf([]*history.Op{l.op, ended.Op, a.Op}, "%s at %s found %s of %s again, which had gone at %s", a.Op.Kind, show.Time(a.Op.Start), show.Text(value), k, show.Time(ended.Op.Stop))
+				return verdict.Violationf([]*history.Op{l.op, ended.Op, a.Op}, "%s at %s found %s of %s again, which had expired at %s", a.Op.Kind, show.Time(a.Op.Start), show.Text(value), k, show.Time(ended.Op.Stop))
 			}
 		}
 	}
@@ -237,9 +237,9 @@ func expiredOnReplica(r *record.Record, k record.Ref, lives []lifetime) *verdict
 // gone.
 func ttlResult(c verdict.Compared, gone int) verdict.Result {
 	if gone == 0 {
-		return verdict.Result{Verdict: verdict.Invalid, Compared: c, Sentence: "no key was seen to have gone, so nothing shows whether any does"}
+		return verdict.Result{Verdict: verdict.Invalid, Compared: c, Sentence: "no read found an expired key, so expiry was not tested"}
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "lives", Sentence: fmt.Sprintf("%d reads of keys with a TTL; %d found that it had ended, none too early", c.Ops, gone)}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "lives", Sentence: fmt.Sprintf("%d reads of keys with a TTL; %d found the key expired, none too early", c.Ops, gone)}
 }
 
 // maxWritePause is the longest time between two writes of a writingPeriod. During a longer pause the

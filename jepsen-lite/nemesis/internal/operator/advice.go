@@ -245,7 +245,7 @@ func (r *repair) startAndWatch(ctx context.Context, nodes []string) error {
 		first = cmp.Or(first, r.cluster.Ended(node))
 	}
 	if first != nil {
-		r.cfg.Progress("a node has ended: %v; try: %s", first, store.AsError(first).Try)
+		r.cfg.Progress("a node has exited: %v; try: %s", first, store.AsError(first).Try)
 	}
 	return first
 }
