@@ -39,13 +39,16 @@ func TestWatchWithoutMajoritySaysSoAndContinuesLater(t *testing.T) {
 		go func() { ended <- watchFor(t, h, time.Minute, http.Header{}).Body.String() }()
 		time.Sleep(time.Second)
 		put("other")
-		time.Sleep(10 * time.Second)
+		time.Sleep(20 * time.Second) // two heartbeats, because an older notice may trigger the first
 		c.Isolate("n1")
 		stream := <-ended
-		if strings.Count(stream, "event: progress\n") != 2 || !strings.Contains(stream, "event: problem\n") || !strings.Contains(stream, "no majority") {
+		if n := strings.Count(stream, "event: progress\n"); n < 2 || n > 3 || !strings.Contains(stream, "event: problem\n") || !strings.Contains(stream, "no majority") {
 			t.Fatalf("a quiet watch that loses the majority sends\n%s", stream)
 		}
 		last, _, _ := strings.Cut(stream[strings.LastIndex(stream, "id: ")+len("id: "):], "\n")
+		if !strings.Contains(stream, "id: "+last+"\nevent: progress\n") {
+			t.Errorf("no progress event has the last ID:\n%s", stream)
+		}
 		put("k")
 
 		eventSource := http.Header{"Last-Event-Id": {last}, "Accept": {"text/event-stream"}}
