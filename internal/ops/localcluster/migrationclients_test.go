@@ -143,10 +143,20 @@ func (s *site) redis() func(command string) string {
 	}
 }
 
+// asyncCloser closes a connection in the background. An http.Transport closes it under a mutex, which would stop
+// the virtual time that a piped server needs to shut down.
+type asyncCloser struct{ net.Conn }
+
+func (c asyncCloser) Close() error {
+	go func() { _ = c.Conn.Close() }()
+	return nil
+}
+
 // http returns a function that sends a request for jobs, and returns the response up to the first event ID.
 func (s *site) http() func(method, path, lastEvent string) (int, string) {
 	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return localcluster.Piped{Memory: s.Memory}.DialHTTP(ctx, "n3")
+		conn, err := localcluster.Piped{Memory: s.Memory}.DialHTTP(ctx, "n3")
+		return asyncCloser{conn}, err
 	}}
 	s.t.Cleanup(transport.CloseIdleConnections)
 	return func(method, path, lastEvent string) (status int, body string) {
