@@ -21,23 +21,24 @@ import (
 )
 
 func TestNamesAreCompleted(t *testing.T) {
-	t.Parallel()
-	c := inMemory(t, 1)
-	for line, want := range map[string]string{
-		"keyspace delete ": "orders", "keyspace show ": "orders", "keyspace scrub ": "orders", "keyspace alter ": "orders",
-		"snapshot save ": "orders", "snapshot restore f ": "orders", "scan ": "orders/", "ls ": "orders/", "lease revoke ": "orders",
-		"get ": "orders/", "get orders/1 ": "orders/", "conflicts resolve ": "orders/", "set add ": "orders/", "watch ": "orders/",
-		"node kill n1 ": "n1", "node transfer-leader orders ": "n1", "net isolate ": "n1", "net skew ": "n1", "net partition n2|": "n2|n1",
-		"keyspace create x --mode ": "cp", "get -o ": "json",
-	} {
-		said := kvctl(t, c, 0, append([]string{cobra.ShellCompRequestCmd}, strings.Split(line, " ")...)...)
-		if !slices.Contains(strings.Split(said, "\n"), want) || !strings.Contains(said, "NoFileComp") {
-			t.Errorf("%q offers\n%s", line, said)
+	linktest.Bubble(t, func(t *testing.T) {
+		c := inMemory(t, 1)
+		for line, want := range map[string]string{
+			"keyspace delete ": "orders", "keyspace show ": "orders", "keyspace scrub ": "orders", "keyspace alter ": "orders",
+			"snapshot save ": "orders", "snapshot restore f ": "orders", "scan ": "orders/", "ls ": "orders/", "lease revoke ": "orders",
+			"get ": "orders/", "get orders/1 ": "orders/", "conflicts resolve ": "orders/", "set add ": "orders/", "watch ": "orders/",
+			"node kill n1 ": "n1", "node transfer-leader orders ": "n1", "net isolate ": "n1", "net skew ": "n1", "net partition n2|": "n2|n1",
+			"keyspace create x --mode ": "cp", "get -o ": "json",
+		} {
+			said := kvctl(t, c, 0, append([]string{cobra.ShellCompRequestCmd}, strings.Split(line, " ")...)...)
+			if !slices.Contains(strings.Split(said, "\n"), want) || !strings.Contains(said, "NoFileComp") {
+				t.Errorf("%q offers\n%s", line, said)
+			}
 		}
-	}
-	if said := kvctl(t, c, 0, cobra.ShellCompRequestCmd, "snapshot", "save", "orders", ""); !strings.Contains(said, "DirectiveDefault") {
-		t.Errorf("no files are offered for the snapshot:\n%s", said)
-	}
+		if said := kvctl(t, c, 0, cobra.ShellCompRequestCmd, "snapshot", "save", "orders", ""); !strings.Contains(said, "DirectiveDefault") {
+			t.Errorf("no files are offered for the snapshot:\n%s", said)
+		}
+	})
 }
 
 // offered returns the completions of the last word of a line, and the directive, separated by spaces.
@@ -50,39 +51,40 @@ func offered(t *testing.T, c localcluster.Cluster, line string) string {
 }
 
 func TestKeysAreCompletedFolderByFolder(t *testing.T) {
-	t.Parallel()
-	c := inMemory(t, 1)
-	for _, key := range []string{"eu/de/1", "eu/de/2", "eu/fr", "us/grün:{a}", "x/a$(id)1", "x/a$(id)2", "x/b\n:0", "x/c d/e", "x/e\x1b[2J", "x/f-g=h", "x/{1..3}"} {
-		kvctl(t, c, 0, "put", "orders/"+key, "v")
-	}
-	for line, want := range map[string]string{
-		"get orders/":                "orders/eu/ orders/us/ orders/x/ partial",
-		"put orders/e":               "orders/eu/ partial",
-		"ls orders/eu/":              "orders/eu/de/ orders/eu/fr partial",
-		"scan orders/eu/f":           "orders/eu/fr final",
-		"del orders/eu/fr orders/u":  "orders/us/ partial",
-		"ttl orders/us/":             "orders/us/grün:{a} final",
-		"ttl se":                     "set final",
-		"history orders/eu/f":        "orders/eu/fr final",
-		"watch orders --prefix eu/d": "eu/de/ partial",
-		"del --prefix orders/eu/d":   "orders/eu/de/ partial",
-		"get orders/x/":              "orders/x/a orders/x/b orders/x/c orders/x/e orders/x/f-g orders/x/{1 partial",
-		"get orders/x/a$":            "final",
-		"get nosuch/":                "final",
-	} {
-		if got := offered(t, c, line); got != want {
-			t.Errorf("%q offers %q, want %q", line, got, want)
+	linktest.Bubble(t, func(t *testing.T) {
+		c := inMemory(t, 1)
+		for _, key := range []string{"eu/de/1", "eu/de/2", "eu/fr", "us/grün:{a}", "x/a$(id)1", "x/a$(id)2", "x/b\n:0", "x/c d/e", "x/e\x1b[2J", "x/f-g=h", "x/{1..3}"} {
+			kvctl(t, c, 0, "put", "orders/"+key, "v")
 		}
-	}
+		for line, want := range map[string]string{
+			"get orders/":                "orders/eu/ orders/us/ orders/x/ partial",
+			"put orders/e":               "orders/eu/ partial",
+			"ls orders/eu/":              "orders/eu/de/ orders/eu/fr partial",
+			"scan orders/eu/f":           "orders/eu/fr final",
+			"del orders/eu/fr orders/u":  "orders/us/ partial",
+			"ttl orders/us/":             "orders/us/grün:{a} final",
+			"ttl se":                     "set final",
+			"history orders/eu/f":        "orders/eu/fr final",
+			"watch orders --prefix eu/d": "eu/de/ partial",
+			"del --prefix orders/eu/d":   "orders/eu/de/ partial",
+			"get orders/x/":              "orders/x/a orders/x/b orders/x/c orders/x/e orders/x/f-g orders/x/{1 partial",
+			"get orders/x/a$":            "final",
+			"get nosuch/":                "final",
+		} {
+			if got := offered(t, c, line); got != want {
+				t.Errorf("%q offers %q, want %q", line, got, want)
+			}
+		}
 
-	var rows strings.Builder
-	for i := range 300 {
-		fmt.Fprintf(&rows, `{"key":"many/a%03d","value":"v"}`+"\n", i)
-	}
-	piped(t, c, 0, rows.String()+`{"key":"many/b","value":"v"}`, "import orders -")
-	if got := offered(t, c, "get orders/many/"); !strings.HasPrefix(got, "orders/many/ orders/many/a000 ") || !strings.HasSuffix(got, "a199 partial") {
-		t.Errorf("a large folder offers %s", got)
-	}
+		var rows strings.Builder
+		for i := range 300 {
+			fmt.Fprintf(&rows, `{"key":"many/a%03d","value":"v"}`+"\n", i)
+		}
+		piped(t, c, 0, rows.String()+`{"key":"many/b","value":"v"}`, "import orders -")
+		if got := offered(t, c, "get orders/many/"); !strings.HasPrefix(got, "orders/many/ orders/many/a000 ") || !strings.HasSuffix(got, "a199 partial") {
+			t.Errorf("a large folder offers %s", got)
+		}
+	})
 }
 
 // asUser is a cluster whose clients have a token.
