@@ -112,10 +112,14 @@ func (l boltLog) StoreLogs(logs []*raft.Log) error {
 
 func (l boltLog) GetLog(index uint64, log *raft.Log) error {
 	var sealed raft.Log
-	if err := l.BoltStore.GetLog(index, &sealed); err != nil {
+	err := l.BoltStore.GetLog(index, &sealed)
+	if err == nil {
+		err = decodeLog(index, sealed.Data, log)
+	}
+	if err == nil || errors.Is(err, raft.ErrLogNotFound) { // Raft compares this error with ==
 		return err
 	}
-	return decodeLog(index, sealed.Data, log)
+	return fmt.Errorf("raft log %s: %w", l.path, err)
 }
 
 func (l boltLog) Set(key, val []byte) error {
@@ -133,7 +137,7 @@ func (l boltLog) Get(key []byte) ([]byte, error) {
 	}
 	n := len(b) - 4
 	if n < 0 || binary.BigEndian.Uint32(b[n:]) != sumOf(key, b[:n]) {
-		return nil, fmt.Errorf("%w: raft log: the checksum of %s does not match", engine.ErrCorrupt, key)
+		return nil, fmt.Errorf("%w: raft log %s: the checksum of %s does not match", engine.ErrCorrupt, l.path, key)
 	}
 	return b[:n], nil
 }
