@@ -310,16 +310,6 @@ func TestLeaderThatStopsHasASuccessorWhenItHasStopped(t *testing.T) {
 	})
 }
 
-func TestNewGroupOfOneServesWithoutATimeout(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		began := time.Now()
-		newCluster(t, 1, nil).put("k", "v")
-		if took := time.Since(began); took >= cp.Classroom.Heartbeat {
-			t.Errorf("the first write returned after %v", took)
-		}
-	})
-}
-
 // This happens when a keyspace is deleted, or a whole cluster stops.
 func TestLeaderThatStopsAfterItsFollowersDoesNotWaitForThem(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {

@@ -217,7 +217,6 @@ func (g *Group) Run(ctx context.Context, service Service) error {
 	for _, task := range service.LeaderTasks {
 		tasks.Go(func() { g.inst.whileLeading(life, task) })
 	}
-	g.timers.campaignIfSoleFounder(ra)
 
 	select {
 	case <-ctx.Done():

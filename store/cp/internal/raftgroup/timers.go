@@ -172,15 +172,6 @@ func (t *timers) setTimeouts(ra *raft.Raft, factor time.Duration) {
 	t.current = heartbeat
 }
 
-// campaignIfSoleFounder starts the first election of a new group if this member is its only voter, and so
-// has no leader to wait for. Raft checks for a silent leader whenever its heartbeat timeout gets shorter.
-func (t *timers) campaignIfSoleFounder(ra *raft.Raft) {
-	if ra.CurrentTerm() == 1 && slices.Equal(t.Voters(), []string{t.inst.node}) {
-		t.setTimeouts(ra, raftnet.Relaxed)
-		t.setTimeouts(ra, 1)
-	}
-}
-
 // useFastTimers keeps Raft's time-outs short until end is called.
 func (t *timers) useFastTimers(ra *raft.Raft) (end func()) {
 	t.fastTimers.Add(1)
