@@ -104,7 +104,7 @@ func checkTyped(r *record.Record, policy, claim string, checkerOf func(record.Re
 		states += replicas
 		compareTyped(r, &c, t)
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "responses and dumps", Sentence: fmt.Sprintf(claim, states, len(keys))}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "answers and dumps", Sentence: fmt.Sprintf(claim, states, len(keys))}
 }
 
 // checkDumps checks the key on each replica that must hold it, by the operations up to the dumps.
