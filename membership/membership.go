@@ -147,7 +147,7 @@ func (m *Members) Run(ctx context.Context) error {
 	}
 	stop()
 	m.list.Store(nil)
-	_ = list.Leave(min(leaveTimeout, leaveRounds*settings.GossipInterval)) // unheard, the others will notice by themselves
+	_ = list.Leave(min(leaveTimeout, leaveRounds*settings.GossipInterval)) // after a timeout, the peers detect a failure instead
 	for asked != nil {
 		close(asked)
 		select {

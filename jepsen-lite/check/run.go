@@ -64,7 +64,7 @@ var checkers = []checker{
 	{"resurrection", "no deleted value is present after the heal", floorFew, (*suite).hasDeletes, onDumps((*replicas.Checker).Resurrection)},
 	{"siblings", "a siblings keyspace keeps all concurrent writes", floorFew, (*suite).hasSiblings, onDumps((*replicas.Checker).Siblings)},
 	{"restore", "after a restore or a recovery no revision or fencing token is reused, the restored values are served, and watches and lock holders are notified", floorFew, (*suite).hasRestores, (*suite).restore},
-	{"availability", "each side of a partition serves exactly the requests that it may, and all requests succeed after the heal", floor{}, (*suite).owesAvailability, onWhole(timing.Availability)},
+	{"availability", "each side of a partition serves what it can and no more, and full service resumes after the heal", floor{}, (*suite).owesAvailability, onWhole(timing.Availability)},
 	{"liveness", "after a grace period, every call succeeds that the network allows, and every write reaches the connected replicas, watches and mirrors", floorFew, (*suite).hasLiveness, (*suite).liveness},
 }
 

@@ -72,7 +72,7 @@ func functions() []function {
 		}, crowd},
 		{"check", "Run the checkers on the history so far. Returns verdict, and the verdict of each checker. With a model, returns model, violated, title, sentence and ops.", []argument{{"model", kindModel, false, "check the operations since the last clear against this model, regardless of their levels: " + strings.Join(anomaly.Models(), ", ")}, {"claims", kindClaims, false, "names of checkers; all that apply by default"}, {"dump", kindYes, false, "also wait until all replicas are equal, and compare them"}}, judge},
 
-		{"partition", "Split the nodes into groups that cannot reach each other. Replaces earlier partitions.", []argument{{"groups", kindSides, true, "`n1,n2|n3,n4,n5`, with every node once"}}, partition},
+		{"partition", "Split the nodes into groups that cannot reach each other. Replaces earlier partitions and cut links.", []argument{{"groups", kindSides, true, "`n1,n2|n3,n4,n5`, with every node once"}}, partition},
 		{"isolate", "Cut each of the nodes off from all other nodes.", []argument{node}, isolate},
 		{"cut", "Cut links in one direction or both.", []argument{links}, cut},
 		{"delay", "Delay messages on links.", []argument{links, {"by", kindTime, true, "delay in each direction"}, {"jitter", kindTime, false, "random part, added or subtracted"}}, delay},

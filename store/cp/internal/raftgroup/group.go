@@ -244,7 +244,7 @@ func (g *Group) Run(ctx context.Context, service Service) error {
 const drainTimeout = 5 * time.Second
 
 // awaitDrained waits for the results of the entries in flight, which Raft may never deliver after its shutdown.
-// The timers have stopped and Raft's own lease is long, so it makes a leader without a majority step down.
+// The timers have stopped and Raft's own lease is long, so awaitDrained makes a leader without a majority step down.
 func (g *Group) awaitDrained(ra *raft.Raft, drained <-chan struct{}) {
 	for limit := time.After(drainTimeout); ; {
 		select {
