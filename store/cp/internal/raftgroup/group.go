@@ -233,6 +233,7 @@ func (g *Group) Run(ctx context.Context, service Service) error {
 	unobserve()
 	return g.inst.endOrAbandon(err, func() error {
 		tasks.Wait()
+		g.inst.futures.close(g.timers.beatEvery())
 		err := errors.Join(g.timers.net.Close(), ra.Shutdown().Error())
 		service.Release()
 		return errors.Join(err, g.Close())

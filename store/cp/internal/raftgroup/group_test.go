@@ -7,6 +7,7 @@ import (
 	"io"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -139,6 +140,27 @@ func TestReadIndexCoversAnAppliedProposal(t *testing.T) {
 			t.Errorf("the read index is %v, %v; entry %d was applied", got, err, applied)
 		}
 	})
+}
+
+// Raft chooses at random between its shutdown and a queued request, so the test repeats itself.
+func TestStepDownAroundShutdownLeavesNoGoroutine(t *testing.T) {
+	for i := range 20 {
+		linktest.Bubble(t, func(t *testing.T) {
+			var g *Group
+			stepDown := func() { g.timers.stepDown(g.inst.raft.Load()) }
+			t.Cleanup(func() { // after Run has returned
+				stepDown()
+				synctest.Wait()
+				if g.timers.verifying.Load() {
+					t.Error("a request still waits for Raft")
+				}
+			})
+			g = newLone(t, memory(t, vfs.NewMem()), raftlog.OpenEngine).run()
+			if i%2 == 0 {
+				context.AfterFunc(t.Context(), stepDown)
+			}
+		})
+	}
 }
 
 // The first start has crashed after it had written the term.

@@ -26,6 +26,7 @@ type instance struct {
 	broken   chan error                // the first error that makes the member untrustworthy
 	down     chan struct{}             // closed when the member is ending
 	changed  wake.Broadcast            // leader or role changed
+	futures  futures
 
 	// For display: the terms in which the member last became a candidate, and was last told to campaign.
 	candidateIn, transferIn atomic.Uint64

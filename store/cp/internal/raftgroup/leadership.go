@@ -175,7 +175,9 @@ func (g *Group) transfer(ctx context.Context, ra *raft.Raft, to string) error {
 	defer g.beginTransfer()()
 	done := make(chan error, 1)
 	go func() {
-		done <- ra.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)).Error()
+		done <- g.inst.futures.await(func() raft.Future {
+			return ra.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to))
+		})
 	}()
 	select {
 	case err := <-done:

@@ -408,7 +408,7 @@ func (r *rounds) plantedCheck(ctx context.Context, ra *raft.Raft) error {
 		return nil
 	}
 	verified := make(chan error, 1)
-	go func() { verified <- ra.VerifyLeader().Error() }()
+	go func() { verified <- r.inst.futures.await(ra.VerifyLeader) }()
 	select {
 	case err := <-verified:
 		return err

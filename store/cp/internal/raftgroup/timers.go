@@ -208,7 +208,7 @@ func (t *timers) stepDown(ra *raft.Raft) {
 	if t.verifying.CompareAndSwap(false, true) {
 		go func() {
 			defer t.verifying.Store(false)
-			_ = ra.VerifyLeader().Error()
+			_ = t.inst.futures.await(ra.VerifyLeader)
 		}()
 	}
 }
