@@ -180,6 +180,27 @@ func TestTokenOfAnotherClusterIsRefused(t *testing.T) {
 	})
 }
 
+// A command that follows kvctl keyspace create may ask any node, including one without replicas.
+func TestEveryReachableNodeListsANewKeyspace(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := memory(t, 3)
+		if err := c.SetFaults(t.Context(), []link.Rule{{From: link.Any, To: "n3", Delay: 80 * time.Millisecond}}); err != nil {
+			t.Fatal(err)
+		}
+		for i, mode := range []string{"ap", "ap", "ap", "cp", "cp", "cp"} { // one of each mode for each node
+			name := fmt.Sprint(mode, i)
+			if err := tryCreate(t, c, "n1", &kvpb.CreateKeyspaceRequest{Name: name, Mode: mode, Replicas: 1}); err != nil {
+				t.Fatal(err)
+			}
+			for _, node := range c.Nodes() {
+				if _, ok := c.Topology(node).Keyspace(name); !ok {
+					t.Errorf("%s does not list %s", node, name)
+				}
+			}
+		}
+	})
+}
+
 // A new keyspace serves in every group and on every member, not only in the first group that a
 // member has opened.
 func TestANewKeyspaceServesInEveryGroup(t *testing.T) {

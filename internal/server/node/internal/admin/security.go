@@ -62,7 +62,7 @@ func (a *Server) SetUser(ctx context.Context, r *kvpb.SetUserRequest) (*kvpb.Set
 	})
 }
 
-// knownWait is how long a change of users or rights waits for nodes that answer and do not know it yet.
+// knownWait is how long a change of the catalog waits for nodes that answer and do not know it yet.
 const knownWait = time.Second
 
 // awaitKnown returns when all nodes that answer know the current catalog, or after knownWait.

@@ -196,7 +196,7 @@ func (a *Server) groupOwner(ctx context.Context, id uint64, name string, number 
 }
 
 // CreateKeyspace creates a keyspace and returns when its groups serve on every
-// member that can be reached.
+// member that can be reached, and the other reachable nodes list it.
 func (a *Server) CreateKeyspace(ctx context.Context, r *kvpb.CreateKeyspaceRequest) (*kvpb.CreateKeyspaceResponse, error) {
 	spec, err := specOf(r)
 	if err != nil {
@@ -248,7 +248,7 @@ func specOf(r *kvpb.CreateKeyspaceRequest) (catalog.Spec, error) {
 }
 
 // awaitServing waits until every member that answers serves all its groups of the keyspace. A node
-// opens them one after the other.
+// opens them one after the other. It also waits for the nodes without replicas to learn of the keyspace.
 func (a *Server) awaitServing(ctx context.Context, k shard.Keyspace) {
 	ctx, cancel := context.WithTimeout(ctx, serveWait)
 	defer cancel()
@@ -257,6 +257,9 @@ func (a *Server) awaitServing(ctx context.Context, k shard.Keyspace) {
 		for _, m := range members {
 			groupsOf[m] = append(groupsOf[m], store.GroupID{Keyspace: k.ID, Shard: uint32(i)})
 		}
+	}
+	if len(groupsOf) < len(a.livingNodes()) {
+		a.awaitKnown(ctx)
 	}
 	for member, groups := range groupsOf {
 		for ctx.Err() == nil && !a.serves(ctx, member, groups) {
