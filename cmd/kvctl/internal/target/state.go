@@ -162,11 +162,8 @@ func Topology(ctx context.Context, c localcluster.Cluster) (shard.Topology, erro
 // than Unavailable and NotLeader. It returns the last result.
 func OnAnyNode(ctx context.Context, c localcluster.Cluster, ask func(kvpb.AdminClient) error) error {
 	last := NoneAnswers(c)
-	for _, n := range ReportedState(ctx, c).Nodes {
-		if n.Status == nil {
-			continue
-		}
-		admin, err := c.Admin(n.ID)
+	for _, node := range majorityFirst(ReportedState(ctx, c)) {
+		admin, err := c.Admin(node)
 		if err != nil {
 			return err
 		}
@@ -179,6 +176,24 @@ func OnAnyNode(ctx context.Context, c localcluster.Cluster, ask func(kvpb.AdminC
 		}
 	}
 	return last
+}
+
+// majorityFirst returns the nodes that respond, beginning with those that know a leader of the catalog. A node in
+// the minority of a partition would retry a change of the catalog until the deadline.
+func majorityFirst(s clusterstate.State) []string {
+	servesCatalog := func(r *kvpb.ReplicaStatus) bool {
+		return r.GetKeyspace() == store.CatalogName && clusterstate.Serves(r)
+	}
+	var majority, others []string
+	for _, n := range s.Nodes {
+		switch {
+		case slices.ContainsFunc(n.Status.GetReplicas(), servesCatalog):
+			majority = append(majority, n.ID)
+		case n.Status != nil:
+			others = append(others, n.ID)
+		}
+	}
+	return append(majority, others...)
 }
 
 // NoneAnswers returns the error of a cluster whose nodes are all silent. If a seed has answered before, it may be
@@ -228,7 +243,8 @@ func CreateKeyspace(ctx context.Context, c localcluster.Cluster, r *kvpb.CreateK
 func AwaitServing(ctx context.Context, c localcluster.Cluster, k shard.Keyspace) error {
 	var waiting []string
 	for range sleep.Ticks(ctx, 50*time.Millisecond) {
-		waiting = notReady(ReportedState(ctx, c), k)
+		// A poll has its own timeout. If ctx interrupted it, healthy nodes would count as not ready.
+		waiting = notReady(ReportedState(context.WithoutCancel(ctx), c), k)
 		if len(waiting) == 0 {
 			return nil
 		}

@@ -196,7 +196,7 @@ func (a *Server) groupOwner(ctx context.Context, id uint64, name string, number 
 }
 
 // CreateKeyspace creates a keyspace and returns when its groups serve on every
-// member that can be reached, and the other reachable nodes list it.
+// member that can be reached. It waits up to knownWait for the other nodes to list it.
 func (a *Server) CreateKeyspace(ctx context.Context, r *kvpb.CreateKeyspaceRequest) (*kvpb.CreateKeyspaceResponse, error) {
 	spec, err := specOf(r)
 	if err != nil {
