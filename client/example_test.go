@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -44,6 +45,7 @@ var lab = sync.OnceValue(func() *localcluster.Memory {
 var started bool // the lab, by an example
 
 func TestMain(m *testing.M) {
+	linktest.RelaxGC()
 	code := m.Run()
 	if started {
 		check(lab().Close())

@@ -19,7 +19,10 @@ import (
 )
 
 // A goroutine that a cluster leaves behind fails the package.
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	linktest.RelaxGC()
+	goleak.VerifyTestMain(m)
+}
 
 func must(t *testing.T, err error) {
 	t.Helper()

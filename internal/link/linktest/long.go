@@ -26,10 +26,12 @@ func Long(t testing.TB) {
 // many cases, whose feature a smaller test also covers, and for tests that start a process and need unexported names.
 func Large(t testing.TB) {
 	t.Helper()
-	if os.Getenv("KV_TEST_LARGE") == "" && !IsLong() {
+	if !isLarge() {
 		t.Skip("it is large: KV_TEST_LARGE=1 go test")
 	}
 }
+
+func isLarge() bool { return os.Getenv("KV_TEST_LARGE") != "" || IsLong() }
 
 // Repeats returns how often a test repeats itself with other seeds: n times if IsLong, and otherwise a fifth as often.
 func Repeats[N int | uint64](n N) N {
