@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
@@ -252,5 +253,47 @@ func TestMarkDoesNotCrossAOneWayPartition(t *testing.T) {
 		must(t, err)
 		s.put("v", shared[1])
 		s.mustGet(shared[1], store.Causal, "v")
+	})
+}
+
+// Beyond 25 nodes, only the node that spills polls the others. They issue the mark later.
+func TestLargeClusterIssuesAMarkOnlyWhenItIsStable(t *testing.T) {
+	linktest.Large(t)
+	linktest.Bulk(t)
+	linktest.Bubble(t, func(t *testing.T) {
+		w := newWorldOf(t, 26)
+		made, err := w.admin().CreateKeyspace(w.context(), &kvpb.CreateKeyspaceRequest{Name: "k", Mode: "ap", Replicas: 1, Durability: "os"})
+		must(t, err) // without fsync, its writes stay in the floor
+		w.topology = w.topologyAt(w.leader)
+		group := store.GroupID{Keyspace: made.GetKeyspace().GetId()}
+		author := w.sessionAt(w.members(group)[0])
+		author.put("v", group)
+		time.Sleep(10 * time.Second) // until gossip lists all nodes
+		issuing := func() (nodes []string) {
+			for _, name := range w.Nodes() {
+				n, err := w.Node(name)
+				must(t, err)
+				if !author.decoded(n.Sessions().Shorten(author.seen.All().Encode(), true)).Mark().Empty() {
+					nodes = append(nodes, name)
+				}
+			}
+			return nodes
+		}
+
+		const lag = 100 * time.Millisecond
+		must(t, w.SetFaults(t.Context(), []link.Rule{{From: w.leader, To: w.far, Kind: link.Raft, Delay: lag}}))
+		near, err := w.Node(w.near)
+		must(t, err)
+		began := time.Now()
+		must(t, second(near.Sessions().Fit(w.context(), group, author.seen.All(), 1)))
+		if took := time.Since(began); took < lag || took > 5*lag {
+			t.Errorf("the spill took %v, with a node that lags by %v", took, lag)
+		}
+		if got := issuing(); !slices.Equal(got, []string{w.near}) {
+			t.Errorf("%v issue the mark at once, want only %s", got, w.near)
+		}
+		if time.Sleep(2 * time.Second); len(issuing()) != len(w.Nodes()) {
+			t.Errorf("only %v issue the mark after 2 s", issuing())
+		}
 	})
 }

@@ -26,6 +26,7 @@ const stableWait = time.Second
 type floors struct {
 	stable     atomic.Pointer[catalog.Floor] // the newest one with a stable mark
 	stabilized wake.Broadcast                // stable has changed
+	wanted     chan struct{}                 // tells stabilize that a spill waits for a newer one
 	fetched    atomic.Pointer[catalog.Floor] // from a peer; nil if none was needed
 	fetches    batcher
 }
@@ -35,7 +36,8 @@ func (s *Service) stabilize(ctx context.Context) error {
 	for {
 		last := s.floors.stable.Load()
 		floor, ok := s.cfg.Catalog.AwaitFloor(ctx, func(f *catalog.Floor) bool { return f != last })
-		if ok && !floor.Mark().Beyond(last.Mark()).Empty() {
+		if ok && !floor.Mark().Beyond(last.Mark()).Empty() && s.awaitDemand(ctx) {
+			floor = s.cfg.Catalog.Floor()
 			s.awaitPeers(ctx, floor.Mark(), last.Mark())
 			s.awaitSilence(ctx)
 		}
@@ -45,6 +47,21 @@ func (s *Service) stabilize(ctx context.Context) error {
 		s.floors.stable.Store(floor)
 		s.floors.stabilized.All()
 	}
+}
+
+// awaitDemand reports whether to ask the other nodes about a new mark. A large cluster does so only for a waiting
+// spill. Otherwise awaitDemand returns false after stableWait, when the mark is stable whatever they would respond.
+func (s *Service) awaitDemand(ctx context.Context) bool {
+	if !s.isLarge() {
+		return true
+	}
+	select {
+	case <-s.floors.wanted:
+		return true
+	case <-time.After(stableWait):
+	case <-ctx.Done():
+	}
+	return false
 }
 
 // awaitPeers waits until the catalogs of the other nodes have reached mark. It does not wait for nodes that are down
@@ -67,8 +84,8 @@ func (s *Service) awaitPeers(ctx context.Context, mark, previous token.Deps) {
 			current, _ := token.DepsOf(store.CatalogGroup, h.Current) // empty if the node has not responded
 			if !awaited[a.node] || len(h.Lacks) == 0 || !previous.Beyond(current).Empty() {
 				delete(awaited, a.node)
-			} else if sleep.For(ctx, max(minProofPause, time.Since(began)/16)) == nil {
-				s.question(a.node, mark, false, answers)
+			} else { // the pauses for different nodes must not add up
+				time.AfterFunc(max(minProofPause, time.Since(began)/16), func() { s.question(a.node, mark, false, answers) })
 			}
 		case <-ctx.Done():
 			return
@@ -97,6 +114,7 @@ func (s *Service) awaitStable(ctx context.Context, mark token.Deps) error {
 		}
 		select {
 		case <-changed:
+		case s.floors.wanted <- struct{}{}:
 		case <-ctx.Done():
 			return store.Expired(ctx, "the catalog's followers")
 		}

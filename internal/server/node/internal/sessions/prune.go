@@ -58,7 +58,12 @@ func (s *Service) dropSettled(ctx context.Context) error {
 		}
 		noted := token.JoinAll(all)
 		if !noted.Empty() || leads && !floor.Deps.Empty() {
-			settled := s.findSettled(ctx, noted.Without(store.CatalogGroup), was, time.Since(since))
+			asked := noted.Without(store.CatalogGroup)
+			if !leads && s.isLarge() {
+				// New dependencies that are in the floor wait for the next round, by when a mark has replaced most of them.
+				asked = asked.Beyond(floor.Deps).Join(asked.Within(was))
+			}
+			settled := s.findSettled(ctx, asked, was, time.Since(since))
 			if leads {
 				s.reviewFloor(ctx)
 				s.compactFloor(ctx, 0, floor.Revision(), settled.Beyond(unsynced(s.cfg.Catalog.Topology(), settled)))

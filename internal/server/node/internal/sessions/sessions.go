@@ -40,6 +40,9 @@ const (
 	nearlyFull = token.MaxBytes * 3 / 4
 	// checkWait limits the check of a session.
 	checkWait = 500 * time.Millisecond
+	// maxSmallCluster is the number of nodes up to which each one tracks the floor on its own. That keeps
+	// dependencies shortest, but the number of calls grows with the square of the cluster's size.
+	maxSmallCluster = 25
 )
 
 // Config configures a Service.
@@ -90,6 +93,7 @@ func New(cfg Config) *Service {
 	s.spills.jobs, s.spills.do = &s.jobs, s.writeFloor
 	s.announcements.jobs, s.announcements.do = &s.jobs, s.announce
 	s.floors.fetches.jobs, s.floors.fetches.do = &s.jobs, s.fetchFloor
+	s.floors.wanted = make(chan struct{})
 	s.floors.stable.Store(new(catalog.Floor))
 	return s
 }
@@ -99,6 +103,8 @@ func (s *Service) Run(ctx context.Context) error {
 	defer stage.Start(ctx, nil, s.dropSettled, s.tidy, s.stabilize, s.createKey).Stop()
 	return s.jobs.run(ctx)
 }
+
+func (s *Service) isLarge() bool { return len(s.cfg.Catalog.Topology().Nodes) > maxSmallCluster }
 
 // Compact returns the part of seen that a session need not keep, if it adds the mark and the receipts. It drops
 // only entries that a member holds, and those of deleted keyspaces. The session must learn of the others.
