@@ -148,14 +148,37 @@ func urlOf(addr string) string {
 	return "https://" + addr
 }
 
-// Topology returns the nodes and keyspaces of the cluster.
+// Topology returns the nodes and keyspaces of the cluster. It prefers the node with the newest catalog, because one in
+// the minority of a partition lacks recent changes.
 func Topology(ctx context.Context, c localcluster.Cluster) (shard.Topology, error) {
+	if r := newestTopology(ctx, c); r != nil {
+		return protocol.FromTopology(r)
+	}
 	cl, err := c.Client(ctx, "")
 	if err != nil {
 		return shard.Topology{}, err
 	}
 	defer cl.Close()
 	return cl.Topology(ctx)
+}
+
+// newestTopology asks the node that reports the highest revision of the catalog. It returns nil if none
+// responds at its own address.
+func newestTopology(ctx context.Context, c localcluster.Cluster) *kvpb.TopologyResponse {
+	var node clusterstate.Node
+	for _, n := range ReportedState(ctx, c).Nodes {
+		if n.Status.GetCatalog() > node.Status.GetCatalog() {
+			node = n
+		}
+	}
+	kv, err := c.KV(node.ID) // fails for the empty name
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, StatusTimeout)
+	defer cancel()
+	r, _ := kv.Topology(ctx, new(kvpb.TopologyRequest)) // nil after an error
+	return r
 }
 
 // OnAnyNode calls ask with one node after another until one succeeds, or fails with an error other

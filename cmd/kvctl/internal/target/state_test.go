@@ -38,6 +38,12 @@ func TestCatalogChangesSucceedWhicheverNodeIsIsolated(t *testing.T) {
 			if _, err := CreateKeyspace(ctx, c, &kvpb.CreateKeyspaceRequest{Name: "k", Mode: "cp", Replicas: 2}); err != nil {
 				t.Fatalf("create without %s: %v", node, err)
 			}
+			for range 10 { // a client may choose any seed
+				topology, err := Topology(ctx, c)
+				if _, ok := topology.Keyspace("k"); !ok {
+					t.Fatalf("without %s, %s does not list the keyspace: %v", node, topology.Node, err)
+				}
+			}
 			if _, err := CallAny(ctx, c, kvpb.AdminClient.DeleteKeyspace, &kvpb.DeleteKeyspaceRequest{Name: "k"}); err != nil {
 				t.Errorf("delete without %s: %v", node, err)
 			}
