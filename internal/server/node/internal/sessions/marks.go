@@ -50,7 +50,7 @@ func (s *Service) stabilize(ctx context.Context) error {
 }
 
 // awaitDemand reports whether to ask the other nodes about a new mark. A large cluster does so only for a waiting
-// spill. Otherwise awaitDemand returns false after stableWait, when the mark is stable whatever they would respond.
+// spill. Otherwise awaitDemand returns false after stableWait, which is as long as awaitPeers would wait.
 func (s *Service) awaitDemand(ctx context.Context) bool {
 	if !s.isLarge() {
 		return true

@@ -60,7 +60,7 @@ func (s *Service) dropSettled(ctx context.Context) error {
 		if !noted.Empty() || leads && !floor.Deps.Empty() {
 			asked := noted.Without(store.CatalogGroup)
 			if !leads && s.isLarge() {
-				// New dependencies that are in the floor wait for the next round, by when a mark has replaced most of them.
+				// New dependencies that are in the floor wait for a later round, by when a mark has replaced most of them.
 				asked = asked.Beyond(floor.Deps).Join(asked.Within(was))
 			}
 			settled := s.findSettled(ctx, asked, was, time.Since(since))
