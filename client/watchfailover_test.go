@@ -70,7 +70,7 @@ func TestWatchEndsAndMirrorContinuesAfterACrashLostTheirWrites(t *testing.T) {
 				linktest.Bubble(t, func(t *testing.T) {
 					c := clienttest.Start(t, clienttest.Config{Nodes: size.nodes})
 					c.Create(clienttest.Keyspace{Name: "ks", Mode: store.AP, Durability: durability})
-					for round := range 2 { // in the second round, the positions name closed actors
+					for round, losses := 0, 0; losses < 2; round++ { // at the second loss, the positions name closed actors
 						ks, prefix := nearN1(t, c.Config(), "ks"), fmt.Sprint(round)
 						watch, mirror := watchPrefix(t, ks, prefix), openMirror(t, ks, client.MirrorConfig{Prefix: prefix})
 						if size.nodes > 1 {
@@ -88,11 +88,17 @@ func TestWatchEndsAndMirrorContinuesAfterACrashLostTheirWrites(t *testing.T) {
 						}
 						putText(t, c.At("n1").Keyspace("ks"), prefix+"new", "v")
 
-						_, err := watch.nextKey(3 * time.Second)
+						// With os, a crash loses "possibly its latest writes" (docs/concepts.md). About one in 100 survives.
+						item, err := c.At("n1").Keyspace("ks").Get(t.Context(), prefix+"lost")
+						if must(t, err); item.Found && durability == store.OS && round < 5 {
+							watch.want(prefix+"new", 3*time.Second)
+							continue
+						}
+						_, err = watch.nextKey(3 * time.Second)
 						wantCode(t, err, store.WritesLost)
 						time.Sleep(3 * time.Second)
 						wantMirrored(t, mirror, prefix+"new=v")
-						if round == 0 {
+						if losses++; losses == 1 {
 							time.Sleep(40 * time.Second)
 						}
 					}
