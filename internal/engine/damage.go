@@ -79,10 +79,12 @@ func targetsIn(disk vfs.FS, dir string, rng *rand.Rand) ([]target, error) {
 		first := rng.Int64N(min(badEvery, int64(tables[0].Size/2)))
 		for _, table := range tables {
 			path := disk.PathJoin(dir, table.BackingSSTNum.String()+".sst")
-			data := int64(table.Size / 2) // comes first in a table
-			for at := first % data; at < data; at += badEvery {
+			// The data blocks come first in a table. The last one may be short, and the only one that is still read.
+			last := int64(table.Properties.DataSize) - 1
+			for at := first; at < last; at += badEvery {
 				t.places[path] = append(t.places[path], at)
 			}
+			t.places[path] = append(t.places[path], last)
 		}
 		targets = append(targets, t)
 	}
@@ -217,8 +219,9 @@ func tablesToDamage(disk vfs.FS, dir string) ([]pebble.SSTableInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	levels, err := db.SSTables()
-	tables := slices.Concat(levels...)
+	levels, err := db.SSTables(pebble.WithProperties())
+	// A table without data blocks holds only range deletions.
+	tables := slices.DeleteFunc(slices.Concat(levels...), func(t pebble.SSTableInfo) bool { return t.Properties.DataSize == 0 })
 	slices.SortStableFunc(tables, func(a, b pebble.SSTableInfo) int { return cmp.Compare(b.Size, a.Size) })
 	if len(tables) > 0 {
 		first, last := tables[0].Smallest.UserKey, tables[0].Largest.UserKey

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -72,6 +73,41 @@ func TestRotIsFoundAndNeverServed(t *testing.T) {
 	}
 	if len(kinds) != 3 {
 		t.Errorf("damaged were only %v", kinds)
+	}
+}
+
+// A table may begin with a log or a history that is never read again, so the damage must reach its last rows.
+func TestRotReachesTheEndOfATable(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	cfg, group := Config{Dir: "data", FS: vfs.NewMem()}, store.GroupID{Keyspace: 7}
+	e, err := Open(cfg)
+	check(err)
+	for kind, rows := range []int{1000, 1} {
+		b := e.Space(group, byte(kind)).Batch()
+		for i := range rows {
+			b.Set(fmt.Appendf(nil, "%05d", i), rowOf(i))
+		}
+		check(b.Commit(true))
+	}
+	check(errors.Join(e.db.Flush(), e.Close()))
+
+	targets, err := targetsIn(cfg.FS, "data/pebble", rand.New(rand.NewPCG(1, 0)))
+	check(err)
+	i := slices.IndexFunc(targets, func(t target) bool { return t.name == "bits of a table" })
+	for path, places := range targets[i].places {
+		check(flip(cfg.FS, path, places...))
+	}
+	if e, err = Open(cfg); err == nil {
+		_, _, err = e.Space(group, 1).Get([]byte("00000"))
+		err = errors.Join(err, e.Close())
+	}
+	if !errors.Is(err, store.Corrupt) && !errors.Is(err, ErrCorrupt) {
+		t.Errorf("reading the last row returned %v, want Corrupt", err)
 	}
 }
 
