@@ -192,7 +192,7 @@ func (r *runner) overlap(ctx context.Context, s Step, roundFirst bool) (err erro
 	_ = r.view.cluster.SetFaults(context.WithoutCancel(ctx), nil) // a heal may have failed before that
 	r.rec.Healed(s.Fault, f.detail, 0, 0)
 	d.Held = time.Since(began)
-	r.progress("%s exited after %v: %s", s.Fault, d.Held.Round(time.Millisecond), d.Effect)
+	r.progress("%s ended after %v: %s", s.Fault, d.Held.Round(time.Millisecond), d.Effect)
 	<-played
 	_ = r.view.cluster.SetFaults(context.WithoutCancel(ctx), nil) // an event may have raced with the heal
 	switch {
