@@ -79,12 +79,12 @@ func targetsIn(disk vfs.FS, dir string, rng *rand.Rand) ([]target, error) {
 		first := rng.Int64N(min(badEvery, int64(tables[0].Size/2)))
 		for _, table := range tables {
 			path := disk.PathJoin(dir, table.BackingSSTNum.String()+".sst")
-			// The data blocks come first in a table. The last one may be short, and the only one that is still read.
+			// Damage every data block, because the node may read only some of them. They start at offset 0.
 			last := int64(table.Properties.DataSize) - 1
 			for at := first; at < last; at += badEvery {
 				t.places[path] = append(t.places[path], at)
 			}
-			t.places[path] = append(t.places[path], last)
+			t.places[path] = append(t.places[path], last) // the last block may be shorter than badEvery
 		}
 		targets = append(targets, t)
 	}
