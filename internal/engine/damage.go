@@ -76,7 +76,7 @@ func targetsIn(disk vfs.FS, dir string, rng *rand.Rand) ([]target, error) {
 	}
 	if len(tables) > 0 {
 		t := target{name: "bits of a table", places: make(map[string][]int64)}
-		first := rng.Int64N(min(badEvery, int64(tables[0].Size/2)))
+		first := rng.Int64N(badEvery)
 		for _, table := range tables {
 			path := disk.PathJoin(dir, table.BackingSSTNum.String()+".sst")
 			// Damage every data block, because the node may read only some of them. They start at offset 0.
