@@ -33,13 +33,14 @@ const (
 	thirdRelease  = "985fcee3"
 	fourthRelease = "27080a60"
 	fifthRelease  = "90affe61"
+	sixthRelease  = "c7b9f921"
 )
 
-var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease}
+var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease}
 
 // knowsNewestVersion reports whether a kvctl of releasedKvctl knows the newest cluster version of this build.
 func knowsNewestVersion(released string) bool {
-	return clusterversion.Newest == 4 && strings.Contains(released, "release-"+fifthRelease)
+	return clusterversion.Newest == 5 && strings.Contains(released, "release-"+sixthRelease)
 }
 
 // withEachRelease runs a long test once with the kvctl of each release.
@@ -76,7 +77,8 @@ func TestReleasedClusterIsUpgradedWhileInUse(t *testing.T) {
 func TestReleasedClusterIsUpgradedASecondTime(t *testing.T) {
 	linktest.Long(t)
 	t.Parallel()
-	for founder, release := range map[string]string{secondRelease: thirdRelease, thirdRelease: fourthRelease, fourthRelease: fifthRelease} {
+	for i := slices.Index(releases, thirdRelease); i < len(releases); i++ {
+		founder, release := releases[i-1], releases[i]
 		for name, finished := range map[string]bool{"finished": true, "unfinished": false} {
 			t.Run(release+"-"+name, func(t *testing.T) {
 				t.Parallel()

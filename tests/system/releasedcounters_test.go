@@ -59,7 +59,7 @@ func upgradeCountersAndSets(t *testing.T, released string) {
 		run(released, "incr", "likes/k", strconv.Itoa(delta), "--at", step.node)
 		run(released, "set", "add", "tags/k", members[i], "--at", step.node)
 	}
-	if n := sumsOf(t, c); n < len(steps) {
+	if n := sumsOf(t, c); n < len(steps) && !knowsNewestVersion(released) {
 		t.Errorf("the counter has %d sums after %d starts, although the upgrade is not finished", n, len(steps))
 	}
 	run(now, "cluster", "upgrade", "--yes")

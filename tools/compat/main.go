@@ -6,7 +6,7 @@
 //	go -C tools run ./compat commands   commands and flags
 //	go -C tools run ./compat proto      the protobuf API
 //	go -C tools run ./compat routes     the HTTP routes
-//	go -C tools run ./compat programs 90affe61
+//	go -C tools run ./compat programs c7b9f921
 //	                                    print the directory with kvctl and kvnode of that release
 //	go -C tools run ./compat types windows darwin
 //	                                    whether the code compiles for these systems

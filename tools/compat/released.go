@@ -21,6 +21,7 @@ var releases = []release{
 	"985fcee393a12529ca86d6700412667a5dd237dd",
 	"27080a6002dfb459be5301344c914a3acb062063",
 	"90affe619456735c36609c4e36da7c3aa2d2a058",
+	"c7b9f921e3f1e79548a845c5b9d1b127334c12f4",
 }
 
 // String returns the abbreviated hash.
