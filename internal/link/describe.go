@@ -30,6 +30,15 @@ func (r Rule) Describe() string {
 	if r.Bandwidth > 0 {
 		effects = append(effects, fmt.Sprintf("takes %d bytes a second", r.Bandwidth))
 	}
+	if r.Uplink > 0 {
+		effects = append(effects, fmt.Sprintf("shares an uplink of %d bytes a second", r.Uplink))
+	}
+	if r.MTU > 0 {
+		effects = append(effects, fmt.Sprintf("stalls on messages above %d bytes", r.MTU))
+	}
+	if !r.Forgotten.IsZero() {
+		effects = append(effects, "silences its earlier connections")
+	}
 	switch {
 	case r.Jitter > 0:
 		effects = append(effects, fmt.Sprintf("%v±%v late", rounded(r.Delay), rounded(r.Jitter)))

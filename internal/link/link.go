@@ -308,7 +308,7 @@ func (e *Endpoint) delays(to string, length int) (delays []time.Duration) {
 		rng = e.line.rng(route{e.name, to, Packet}, e.line.incarnation)
 		e.air[to] = rng
 	}
-	if v.Action != Pass || v.Loss > 0 && rng.Float64() < v.Loss {
+	if v.Action != Pass || v.MTU > 0 && length > v.MTU || v.Loss > 0 && rng.Float64() < v.Loss {
 		e.rules.noteHeld()
 		return nil
 	}
@@ -316,7 +316,7 @@ func (e *Endpoint) delays(to string, length int) (delays []time.Duration) {
 		return []time.Duration{0}
 	}
 	later := func() time.Duration { return time.Duration(rng.Int64N(int64(overtaken))) }
-	if v.Delay += v.takes(length); v.Reorder > 0 && rng.Float64() < v.Reorder {
+	if v.Delay += e.rules.occupy(e.name, v, time.Now(), length); v.Reorder > 0 && rng.Float64() < v.Reorder {
 		v.Delay += later()
 	}
 	e.rules.noteDelay(v)

@@ -134,8 +134,8 @@ func (n *Network) pair(r route, rules *Rules) (here, there *conn) {
 		l.latency, l.jitter = n.cfg.Latency, n.cfg.Jitter
 	}
 	back := route{r.to, r.from, r.kind}
-	out := &pipe{route: r, rules: rules, line: l, late: true, rng: l.rng(r, count), usage: n.usageOf(r)}
-	in := &pipe{route: back, rules: rules, line: l, late: true, rng: l.rng(back, ^count), usage: n.usageOf(back)}
+	out := &pipe{route: r, rules: rules, opened: time.Now(), line: l, late: true, rng: l.rng(r, count), usage: n.usageOf(r)}
+	in := &pipe{route: back, rules: rules, opened: time.Now(), line: l, late: true, rng: l.rng(back, ^count), usage: n.usageOf(back)}
 	return &conn{in: in, out: out}, &conn{in: out, out: in}
 }
 

@@ -27,18 +27,19 @@ const (
 // be read. It has no goroutine.
 type pipe struct {
 	route
-	rules *Rules // nil: faults do not apply
-	line  line
-	usage *usage // nil: bytes are not counted
-	late  bool   // whether this half serves delays; of a real connection only the sending half does
+	rules  *Rules // nil: faults do not apply
+	line   line
+	usage  *usage // nil: bytes are not counted
+	late   bool   // whether this half serves delays; of a real connection only the sending half does
+	opened time.Time
 
-	mu              sync.Mutex
+	mu sync.Mutex
+	sendBuffer
 	rng             *rand.Rand
 	queue           []chunk
-	size            int       // bytes in queue
+	size            int       // bytes in queue and unsent
 	shut            bool      // the writer closed
 	gone            bool      // the reader closed
-	busy            time.Time // until then what was written before takes all of the bandwidth
 	heard           time.Time // when the writer hears that the reader closed
 	broken          bool      // reset: both ends fail
 	readBy, writeBy time.Time
@@ -61,10 +62,21 @@ type chunk struct {
 // due returns when the chunk can be read. Chunks that wait for a narrow link go on at once when it
 // is wide again.
 func (c chunk) due(v Verdict) time.Time {
-	if v.Bandwidth == 0 {
+	if v.rate() == 0 {
 		return c.at
 	}
 	return c.at.Add(c.turn)
+}
+
+// verdict is Rules.Check for this pipe.
+func (p *pipe) verdict() (Verdict, <-chan struct{}) { return p.verdictOn(p.from, p.to) }
+
+func (p *pipe) verdictOn(from, to string) (Verdict, <-chan struct{}) {
+	v, changed := p.rules.Check(from, to, p.kind)
+	if !v.Forgotten.IsZero() && !p.opened.After(v.Forgotten) {
+		v.Action = max(v.Action, Hole)
+	}
+	return v, changed
 }
 
 // errWait reports that nothing can be done before something changes.
@@ -75,7 +87,7 @@ func (p *pipe) read(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for {
-		v, changed := p.rules.Check(p.from, p.to, p.kind)
+		v, changed := p.verdict()
 		n, until, err := p.take(b, v)
 		if err != errWait {
 			if p.reading > 0 {
@@ -113,6 +125,7 @@ func (p *pipe) awaitBytes(changed <-chan struct{}, until time.Time) {
 // take is read without waiting. until is when to try again at the latest.
 func (p *pipe) take(b []byte, v Verdict) (n int, until time.Time, err error) {
 	now := time.Now()
+	p.transmit(v, now) // the rules may have changed
 	switch {
 	case p.gone:
 		return 0, until, net.ErrClosed
@@ -165,7 +178,7 @@ func (p *pipe) consume(n int) {
 // write queues all of b. It waits while the window is full.
 func (p *pipe) write(b []byte) (int, error) {
 	for done := 0; ; {
-		v, changed := p.rules.Check(p.from, p.to, p.kind)
+		v, changed := p.verdict()
 		p.mu.Lock()
 		n, err := p.put(b[done:], v)
 		done += n
@@ -203,8 +216,18 @@ func (p *pipe) put(b []byte, v Verdict) (int, error) {
 	n := min(len(b), window-p.size)
 	if n > 0 {
 		p.usage.addBytes(n)
-		late, turn := p.delay(v, n)
-		p.push(chunk{data: bytes.Clone(b[:n]), at: now.Add(late), turn: turn}, n, v)
+		p.size += n
+		p.oversized = p.oversized || p.late && v.MTU > 0 && len(b) > v.MTU
+		if p.oversized || len(p.unsent) > 0 || p.late && v.rate() > 0 {
+			p.unsent = append(p.unsent, b[:n]...)
+			p.transmit(v, now)
+			if p.oversized || v.Action == Hole {
+				p.rules.noteHeld()
+			}
+		} else {
+			p.busy = now
+			p.send(chunk{data: bytes.Clone(b[:n])}, v)
+		}
 	}
 	if n < len(b) {
 		return n, errWait
@@ -214,7 +237,7 @@ func (p *pipe) put(b []byte, v Verdict) (int, error) {
 
 // opensBack reports whether the other direction of the link is open.
 func (p *pipe) opensBack() bool {
-	v, _ := p.rules.Check(p.to, p.from, p.kind)
+	v, _ := p.verdictOn(p.to, p.from)
 	return v.Action == Pass
 }
 
@@ -229,14 +252,21 @@ func (p *pipe) offer(b []byte) bool {
 	case p.size+len(b) > window:
 		return false
 	}
-	p.push(chunk{data: b, at: time.Now()}, len(b), Verdict{})
+	p.size += len(b)
+	p.push(chunk{data: b, at: time.Now()}, Verdict{})
 	return true
 }
 
-// push queues a chunk of n bytes and wakes a reader when the chunk is due, if it is the first one.
-func (p *pipe) push(c chunk, n int, v Verdict) {
+// send queues a chunk with the delay of the link.
+func (p *pipe) send(c chunk, v Verdict) {
+	late, turn := p.delay(v)
+	c.at, c.turn = time.Now().Add(late), turn
+	p.push(c, v)
+}
+
+// push queues a chunk and wakes a reader when the chunk is due, if it is the first one.
+func (p *pipe) push(c chunk, v Verdict) {
 	p.queue = append(p.queue, c)
-	p.size += n
 	if len(p.queue) > 1 || p.reading == 0 {
 		return
 	}
@@ -247,18 +277,15 @@ func (p *pipe) push(c chunk, n int, v Verdict) {
 	}
 }
 
-// delay returns how late n bytes arrive that are sent now, and how much later while the link is
+// delay returns how late bytes arrive that are sent now, and how much later while the link is
 // narrow. Bytes never overtake others.
-func (p *pipe) delay(v Verdict, n int) (late, turn time.Duration) {
+func (p *pipe) delay(v Verdict) (late, turn time.Duration) {
 	if !p.late {
 		return 0, 0
 	}
-	now := time.Now()
-	if v.Bandwidth == 0 || p.busy.Before(now) {
-		p.busy = now
+	if v.rate() > 0 {
+		turn = max(time.Until(p.busy), 0)
 	}
-	p.busy = p.busy.Add(v.takes(n))
-	turn = p.busy.Sub(now)
 	if v.Loss > 0 && p.rng.Float64() < v.Loss {
 		v.Delay += retransmit
 	}
@@ -270,17 +297,17 @@ func (p *pipe) delay(v Verdict, n int) (late, turn time.Duration) {
 
 // tripTime returns a random duration of one trip, for a dial.
 func (p *pipe) tripTime() time.Duration {
-	v, _ := p.rules.Check(p.from, p.to, p.kind)
+	v, _ := p.verdict()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	late, _ := p.delay(v, 0)
+	late, _ := p.delay(v)
 	return late
 }
 
 // closeWriter ends the writing side: the reader gets io.EOF after the last byte, or ECONNRESET instead
 // of it.
 func (p *pipe) closeWriter(end error) {
-	v, _ := p.rules.Check(p.from, p.to, p.kind)
+	v, _ := p.verdict()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.shut || p.broken {
@@ -288,10 +315,11 @@ func (p *pipe) closeWriter(end error) {
 	}
 	p.shut = true
 	if end != io.EOF {
-		p.queue, p.size = nil, 0
+		p.queue, p.unsent, p.size = nil, nil, 0
 	}
-	late, turn := p.delay(v, 0)
-	p.push(chunk{end: end, at: time.Now().Add(late), turn: turn}, 0, v)
+	if p.end = end; len(p.unsent) == 0 {
+		p.send(chunk{end: end}, v)
+	}
 	p.writers.All()
 }
 
@@ -314,7 +342,7 @@ func (p *pipe) breakUp() {
 
 func (p *pipe) breakLocked() {
 	p.broken = true
-	p.queue, p.size = nil, 0
+	p.queue, p.unsent, p.size = nil, nil, 0
 	p.readers.All()
 	p.writers.All()
 }

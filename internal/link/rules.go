@@ -53,6 +53,15 @@ type Rule struct {
 	// overtaken by others, within 50 ms. Streams always deliver their bytes once and in order.
 	Duplicate, Reorder float64
 	Bandwidth          int64 // bytes a second of each connection, and of a packet; 0: no limit
+	// Uplink is the bytes per second that a sender has for all matching connections and packets together.
+	// Connections that have bytes to send get equal shares.
+	Uplink int64 `json:",omitzero"`
+	// MTU is the size of the largest write or packet that passes. A connection delivers nothing from its
+	// first larger write on, for as long as the rule is in force.
+	MTU int `json:",omitzero"`
+	// Forgotten silences the connections that were opened up to this time, as a firewall does that has lost
+	// its state. Later connections and packets pass.
+	Forgotten time.Time `json:",omitzero"`
 }
 
 func (r Rule) matches(from, to string, kind Kind) bool {
@@ -82,6 +91,10 @@ func (r Rule) check() error {
 		return bad("the jitter is %s, it cannot be negative", r.Jitter)
 	case r.Bandwidth < 0:
 		return bad("the bandwidth is %d bytes a second, it cannot be negative", r.Bandwidth)
+	case r.Uplink < 0:
+		return bad("the uplink is %d bytes a second, it cannot be negative", r.Uplink)
+	case r.MTU < 0:
+		return bad("the MTU is %d bytes, it cannot be negative", r.MTU)
 	}
 	parts := map[string]float64{"loss": r.Loss, "duplicate": r.Duplicate, "reorder": r.Reorder}
 	for _, name := range slices.Sorted(maps.Keys(parts)) {
@@ -100,7 +113,9 @@ type Verdict struct {
 	Loss          float64
 
 	Duplicate, Reorder float64
-	Bandwidth          int64
+	Bandwidth, Uplink  int64
+	MTU                int
+	Forgotten          time.Time
 }
 
 // Rules is a table of faults. The zero value and a nil *Rules have none. It is safe for concurrent
@@ -111,10 +126,11 @@ type Rules struct {
 	held, delayed atomic.Uint64
 }
 
-// table is immutable. changed is closed when another replaces it.
+// table has immutable rules. changed is closed when another replaces it.
 type table struct {
 	rules   []Rule
 	changed chan struct{}
+	uplinks uplinks
 }
 
 // Set replaces all rules and wakes everybody who waits. Set(nil) heals. After an error nothing has
@@ -152,7 +168,7 @@ func (r *Rules) List() []Rule { return slices.Clone(r.table().rules) }
 
 // Check returns the effect of the rules on bytes from one node to another, and a channel that is
 // closed when that may have changed. Rules on the same link combine: the strongest action, the sum
-// of delays, the smallest bandwidth, and each share by itself. A node always reaches itself.
+// of delays, the smallest limits, and each share by itself. A node always reaches itself.
 func (r *Rules) Check(from, to string, kind Kind) (Verdict, <-chan struct{}) {
 	if r == nil {
 		return Verdict{}, nil
@@ -175,8 +191,11 @@ func (t *table) verdict(from, to string, kind Kind) Verdict {
 			arrive *= 1 - rule.Loss
 			once *= 1 - rule.Duplicate
 			ordered *= 1 - rule.Reorder
-			if v.Bandwidth == 0 || rule.Bandwidth > 0 && rule.Bandwidth < v.Bandwidth {
-				v.Bandwidth = rule.Bandwidth
+			v.Bandwidth = tighter(v.Bandwidth, rule.Bandwidth)
+			v.Uplink = tighter(v.Uplink, rule.Uplink)
+			v.MTU = tighter(v.MTU, rule.MTU)
+			if rule.Forgotten.After(v.Forgotten) {
+				v.Forgotten = rule.Forgotten
 			}
 		}
 	}
@@ -221,12 +240,4 @@ func (r *Rules) noteDelay(v Verdict) {
 	if v.Delay > 0 || v.Jitter > 0 {
 		r.delayed.Add(1)
 	}
-}
-
-// takes returns how long that many bytes are under way because of the bandwidth.
-func (v Verdict) takes(bytes int) time.Duration {
-	if v.Bandwidth == 0 {
-		return 0
-	}
-	return time.Duration(float64(bytes) / float64(v.Bandwidth) * float64(time.Second))
 }

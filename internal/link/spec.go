@@ -222,8 +222,9 @@ func (r Rule) effect() Rule {
 	if r.Reorder > 0 {
 		e.Reorder = 1
 	}
-	if r.Bandwidth > 0 {
-		e.Bandwidth = 1
+	e.Bandwidth, e.Uplink, e.MTU = min(r.Bandwidth, 1), min(r.Uplink, 1), min(r.MTU, 1)
+	if !r.Forgotten.IsZero() {
+		e.Forgotten = longAgo
 	}
 	return e
 }

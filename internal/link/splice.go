@@ -32,8 +32,8 @@ func (s *sockets) splice(sock net.Conn, peer string, kind Kind) (ownedConn, erro
 		sock:     sock,
 		endpoint: e,
 		conn: &conn{
-			in:  &pipe{route: back, rules: e.rules},
-			out: &pipe{route: there, rules: e.rules, late: true, rng: e.line.rng(there, s.spliced.Add(1))},
+			in:  &pipe{route: back, rules: e.rules, opened: time.Now()},
+			out: &pipe{route: there, rules: e.rules, opened: time.Now(), late: true, rng: e.line.rng(there, s.spliced.Add(1))},
 		},
 	}
 	if !e.spawn(c.send) {

@@ -56,8 +56,8 @@ func newStream(c *Carrier, id streamID, kind Kind) *stream {
 		answered: make(chan struct{}), over: make(chan struct{}),
 		pause: retransmit, early: map[uint64]frame{},
 		conn: &conn{
-			in:  &pipe{route: route{id.peer, e.name, kind}, rules: e.rules},
-			out: &pipe{route: there, rules: e.rules, late: true, rng: e.line.rng(there, id.number)},
+			in:  &pipe{route: route{id.peer, e.name, kind}, rules: e.rules, opened: time.Now()},
+			out: &pipe{route: there, rules: e.rules, opened: time.Now(), late: true, rng: e.line.rng(there, id.number)},
 		},
 	}
 	s.timer = time.AfterFunc(time.Hour, s.repeat)
