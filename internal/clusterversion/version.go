@@ -43,6 +43,7 @@ const (
 	Migrations
 	StoredSizes
 	LeaderZone
+	ProgressReports
 )
 
 var table = [...]struct {
@@ -71,6 +72,7 @@ var table = [...]struct {
 	Migrations:       {5, "changing the groups, mode, w or read-only setting of a keyspace"},
 	StoredSizes:      {5, "storing the size of each replica"},
 	LeaderZone:       {5, "a preferred zone for the leaders of a keyspace"},
+	ProgressReports:  {6, "progress reports and smaller heartbeats between cp replicas"},
 }
 
 // Allows reports whether a cluster of version v may use f.

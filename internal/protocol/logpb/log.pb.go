@@ -2639,6 +2639,7 @@ type AppliedRequest struct {
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	Synced        bool                   `protobuf:"varint,2,opt,name=synced,proto3" json:"synced,omitempty"`                     // answer once it is on disk, too
 	TakeOver      bool                   `protobuf:"varint,3,opt,name=take_over,json=takeOver,proto3" json:"take_over,omitempty"` // the caller is about to transfer its leadership to the receiver
+	Leaving       bool                   `protobuf:"varint,4,opt,name=leaving,proto3" json:"leaving,omitempty"`                   // with take_over: the receiver must reach a majority without the caller
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2690,6 +2691,13 @@ func (x *AppliedRequest) GetSynced() bool {
 func (x *AppliedRequest) GetTakeOver() bool {
 	if x != nil {
 		return x.TakeOver
+	}
+	return false
+}
+
+func (x *AppliedRequest) GetLeaving() bool {
+	if x != nil {
+		return x.Leaving
 	}
 	return false
 }
@@ -5516,11 +5524,12 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x10ReadIndexRequest\"=\n" +
 	"\x11ReadIndexResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"[\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"u\n" +
 	"\x0eAppliedRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x16\n" +
 	"\x06synced\x18\x02 \x01(\bR\x06synced\x12\x1b\n" +
-	"\ttake_over\x18\x03 \x01(\bR\btakeOver\"Z\n" +
+	"\ttake_over\x18\x03 \x01(\bR\btakeOver\x12\x18\n" +
+	"\aleaving\x18\x04 \x01(\bR\aleaving\"Z\n" +
 	"\x0fAppliedResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
