@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/sys/oserr"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -24,8 +25,8 @@ import (
 const (
 	httpConns  = 64               // open at a time, unless HTTP.Conns is set; a new one then replaces the one that has been silent longest
 	httpHeader = 16 << 10         // bytes, unless HTTP.Header is set
-	httpHead   = 5 * time.Second  // for a request to arrive
-	httpAnswer = 15 * time.Second // for its answer to be made and taken
+	httpHead   = 5 * time.Second  // for a request to arrive, except for a body that a Transfer reads
+	httpAnswer = 15 * time.Second // for a response that no Transfer writes
 	httpIdle   = 30 * time.Second // of a connection between two requests
 	httpSpare  = httpAnswer       // of silence, in which a connection is not closed for another
 	httpEnd    = time.Second      // for answers on their way, when the door is closed
@@ -124,6 +125,7 @@ func (l *limited) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
+		stall.LimitUnsent(raw)
 		if c, ok := l.conns.Admit(raw); ok {
 			return c, nil
 		}
@@ -145,7 +147,8 @@ func (h *HTTP) Listener(most int, spare time.Duration) net.Listener {
 // complete. failures logs panics of handlers.
 func (h *HTTP) Serve(ctx context.Context, handler http.Handler, failures *log.Logger) error {
 	server := &http.Server{
-		Handler: handler, ErrorLog: log.New(withoutHandshakes{failures.Writer()}, "", 0), MaxHeaderBytes: cmp.Or(h.Header, httpHeader),
+		Handler:  http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler.ServeHTTP(TransferOf(w, r), r) }),
+		ErrorLog: log.New(withoutHandshakes{failures.Writer()}, "", 0), MaxHeaderBytes: cmp.Or(h.Header, httpHeader),
 		ReadHeaderTimeout: httpHead, ReadTimeout: httpHead, WriteTimeout: httpAnswer, IdleTimeout: httpIdle,
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
 			return protocol.WithHost(ctx, conn.RemoteAddr())

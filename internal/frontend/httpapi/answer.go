@@ -17,10 +17,8 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-const (
-	answerTime = 30 * time.Second // for a client to read an answer
-	retryAfter = time.Second      // for errors of the API itself that pass
-)
+// retryAfter is the delay that the API requests after its own temporary errors.
+const retryAfter = time.Second
 
 // Media types of answers.
 const (
@@ -181,20 +179,10 @@ func (c *call) describeKey(r *replies.Reply) {
 	}
 }
 
-// writeUntil sets the deadline for the rest of the answer.
-func (c *call) writeUntil(t time.Time) {
-	_ = http.NewResponseController(c.w).SetWriteDeadline(t) // fails only in tests without a connection
-}
-
-// allowWork extends the time for the answer, so that the request may take d before it. HTTP/2 resets a stream at
-// its deadline, also if nothing is being written.
-func (c *call) allowWork(d time.Duration) { c.writeUntil(time.Now().Add(bodyTime + d + answerTime)) }
-
 // send sends an answer, or a problem if there is no memory for it. The answer is cut off if the client does
 // not read it.
 func (c *call) send(status int, kind string, body []byte) {
-	c.writeUntil(time.Now().Add(answerTime))
-	account, ok := c.hold(int64(len(body)), (*call).writeUntil)
+	account, ok := c.hold(int64(len(body)), c.w.AbortWrite)
 	if !ok {
 		err := budget.Dropped()
 		if c.isRead() {

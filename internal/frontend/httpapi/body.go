@@ -12,50 +12,45 @@ import (
 	"reflect"
 	"regexp"
 	"strings"
-	"time"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/dialkv/dialkv/internal/budget"
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/store"
 )
 
 const (
-	bodyTime     = 15 * time.Second // for the body of a request to arrive
 	maxJSON      = 2 * store.MaxRequest
 	maxDiscarded = 16 << 20 // bytes of a body that is not used
 )
 
-// readUntil sets the deadline for the rest of the request. The zero time is none.
-func (c *call) readUntil(t time.Time) {
-	_ = http.NewResponseController(c.w).SetReadDeadline(t) // fails only in tests without a connection
-}
-
 // body returns the body of the request, which has up to limit bytes.
 func (c *call) body(limit int64) ([]byte, error) {
-	c.readUntil(time.Now().Add(bodyTime))
 	var body bytes.Buffer
-	_, err := io.CopyN(&body, c.Body, budget.Small)
+	_, err := io.CopyN(&body, c.w, budget.Small)
 	if err == nil {
 		size := limit
 		if c.ContentLength >= 0 {
 			size = min(limit, c.ContentLength)
 		}
-		account, ok := c.hold(size, (*call).readUntil)
+		account, ok := c.hold(size, c.w.AbortRead)
 		if !ok {
 			return nil, budget.Refused()
 		}
-		_, err = io.Copy(&body, io.LimitReader(c.Body, limit+1-budget.Small))
+		_, err = io.Copy(&body, io.LimitReader(c.w, limit+1-budget.Small))
 		account.Close()
 	}
 	switch {
 	case err != nil && !errors.Is(err, io.EOF): // io.EOF: the body is small
 		c.Body = http.NoBody // nothing more will arrive
+		if errors.Is(err, gateway.ErrSlowBody) {
+			return nil, err
+		}
 		return nil, invalid("the request again", "the body did not arrive completely: %v", err)
 	case int64(body.Len()) > limit:
 		return nil, &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the body has more than %d bytes", limit), Try: "a smaller value, or several requests"}
 	}
-	c.readUntil(time.Time{}) // the server would cancel the call at the deadline
 	return body.Bytes(), nil
 }
 
@@ -65,8 +60,7 @@ func (c *call) discardBody() {
 	if c.Body == http.NoBody || c.Header.Get("Expect") != "" { // such a client sends no body after a refusal
 		return
 	}
-	c.readUntil(time.Now().Add(bodyTime))
-	_, _ = io.CopyN(io.Discard, c.Body, maxDiscarded) // the answer is sent in any case
+	_, _ = io.CopyN(io.Discard, c.w, maxDiscarded) // the answer is sent in any case
 }
 
 // Escapes in JSON: those that are complete, and halves of characters that need two.

@@ -17,8 +17,7 @@ import (
 )
 
 const (
-	eventTime = 10 * time.Second // for a client to read events
-	heartbeat = 9 * time.Second  // at least, between messages that keep a connection open
+	heartbeat = 9 * time.Second // at least, between messages that keep a connection open
 	// noticeInterval is the least time between two progress notices that wake an idle watch. They also trigger its
 	// heartbeats, so the watches of a group wake together and need no timers.
 	noticeInterval = heartbeat + time.Second/2
@@ -146,8 +145,7 @@ func (s *eventStream) flush() bool {
 	if s.out.Len() == 0 {
 		return true
 	}
-	s.writeUntil(time.Now().Add(eventTime))
-	account, ok := s.hold(int64(s.out.Len()), (*call).writeUntil)
+	account, ok := s.hold(int64(s.out.Len()), s.w.AbortWrite)
 	defer account.Close()
 	if !ok {
 		s.out = bytes.Buffer{}

@@ -71,7 +71,7 @@ func New(cfg Config) *API {
 // call is a request on its way through the API.
 type call struct {
 	*http.Request // its context acts for the user
-	w             http.ResponseWriter
+	w             *gateway.Transfer
 	api           *API
 	client        *client.Client
 	session       *client.Session
@@ -131,8 +131,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; sandbox")
 	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
 	w.Header().Set("Cache-Control", "no-store")
-	c := &call{Request: r, w: w, api: a}
-	c.allowWork(maxTimeout)
+	c := &call{Request: r, w: gateway.TransferOf(w, r), api: a}
 	if err := c.enter(); err != nil {
 		c.answer(nil, err)
 		return
@@ -203,13 +202,13 @@ func (c *call) token() (string, error) {
 }
 
 // hold takes memory for a transfer of size bytes, and reports whether there was room. The caller closes the
-// account, which is nil for a small transfer. A stalled transfer may be ended by a deadline in the past.
-func (c *call) hold(size int64, setDeadline func(*call, time.Time)) (*budget.Account, bool) {
+// account, which is nil for a small transfer. The budget calls abort if it needs the memory back.
+func (c *call) hold(size int64, abort func()) (*budget.Account, bool) {
 	if size <= budget.Small {
 		return nil, true
 	}
 	account := c.api.cfg.Memory.Open(func() bool {
-		setDeadline(c, time.Unix(1, 0))
+		abort()
 		return true
 	})
 	return account, account.TakeMessage(size)

@@ -67,7 +67,6 @@ func (c *call) acquire(ttl time.Duration, waitText string) (*client.Lock, error)
 	if err := c.occupy(c.api.watches); err != nil { // waiting takes a connection for long, as a watch does
 		return nil, err
 	}
-	c.allowWork(wait + maxTimeout)
 	end := time.Now().Add(wait)
 	lock, err := c.keyspace.Lock(c.Context(), c.key, ttl, append(c.opts, client.WithTimeout(wait))...)
 	if err != nil && !time.Now().Before(end) {

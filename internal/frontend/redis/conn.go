@@ -14,6 +14,8 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/budget"
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -79,9 +81,9 @@ func newConn(s *Server, raw net.Conn) *conn {
 	c := &conn{server: s, raw: raw, id: s.lastID.Add(1), opened: time.Now()}
 	c.memory = s.cfg.Memory.Open(c.cut)
 	c.backlog = newBacklog(raw, c.memory)
-	c.blocked = time.AfterFunc(writeTime, c.readAhead)
+	c.blocked = time.AfterFunc(time.Hour, c.readAhead)
 	c.blocked.Stop()
-	c.out = bufio.NewWriterSize(patient{c}, 16<<10)
+	c.out = bufio.NewWriterSize(&stall.Writer{To: sink{c}, SetDeadline: raw.SetWriteDeadline, Limit: gateway.ResponseLimit}, 16<<10)
 	c.in = &reader{in: bufio.NewReaderSize(source{c}, 16<<10), memory: c.memory}
 	c.in.identified.Store(!s.cfg.Tokens)
 	return c
@@ -99,18 +101,15 @@ func (s source) Read(b []byte) (int, error) {
 	return s.backlog.Read(b)
 }
 
-// patient writes to the connection, and fails if the client does not read.
-type patient struct{ *conn }
+// sink writes to the connection, and reads ahead while that blocks.
+type sink struct{ *conn }
 
-func (p patient) Write(b []byte) (int, error) {
-	if err := p.raw.SetWriteDeadline(time.Now().Add(writeTime)); err != nil {
-		return 0, err
-	}
-	p.writing.Store(int64(time.Since(p.opened)) + 1)
-	defer p.writing.Store(0)
-	p.blocked.Reset(blockedTime)
-	defer p.blocked.Stop()
-	return p.raw.Write(b)
+func (s sink) Write(b []byte) (int, error) {
+	s.writing.Store(int64(time.Since(s.opened)) + 1)
+	defer s.writing.Store(0)
+	s.blocked.Reset(blockedTime)
+	defer s.blocked.Stop()
+	return s.raw.Write(b)
 }
 
 // blockedFor returns how long the write in progress has waited for the client, or 0 without one.

@@ -31,7 +31,6 @@ const (
 	Spare = time.Minute
 
 	handshakeTime = 10 * time.Second
-	writeTime     = 30 * time.Second      // for a client to take an answer
 	drainTime     = 50 * time.Millisecond // for input behind an error that ends the connection
 	endTime       = time.Second           // for commands in progress when the server ends
 )

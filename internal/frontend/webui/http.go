@@ -119,7 +119,6 @@ func post[In any](p *Page, mux *http.ServeMux, name string, do func(*http.Reques
 			writeError(w, http.StatusServiceUnavailable, &store.Error{Code: store.Overloaded, Msg: fmt.Sprintf("%d requests are in progress, which is the limit", maxRequests), Try: "again in a moment"})
 			return
 		}
-		setDeadline(w, nodeTimeout+5*time.Second)
 		var in In
 		if err := decodeRequest(w, r, &in); err != nil {
 			writeError(w, statusOf(err), err)
@@ -135,37 +134,29 @@ func post[In any](p *Page, mux *http.ServeMux, name string, do func(*http.Reques
 }
 
 // decodeRequest decodes a body that holds exactly one JSON object without unknown fields. It
-// returns a store.Error with the code TooLarge or Invalid.
+// returns a store.Error with the code TooLarge, Unavailable or Invalid.
 func decodeRequest(w http.ResponseWriter, r *http.Request, in any) error {
 	if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != "application/json" {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("unsupported content type %.80q", r.Header.Get("Content-Type")), Try: "application/json"}
 	}
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody))
+	d := json.NewDecoder(http.MaxBytesReader(w, io.NopCloser(gateway.TransferOf(w, r)), maxBody))
 	d.DisallowUnknownFields()
 	err := d.Decode(in)
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
 		return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the request is larger than %d bytes", large.Limit), Try: "a smaller value"}
+	case errors.Is(err, gateway.ErrSlowBody):
+		return err
 	case err != nil:
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the request cannot be read: %.200s", err.Error()), Try: "one JSON object"}
 	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+	if _, err := d.Token(); errors.Is(err, gateway.ErrSlowBody) {
+		return err
+	} else if !errors.Is(err, io.EOF) {
 		return &store.Error{Code: store.Invalid, Msg: "the request has trailing data after its JSON object", Try: "one JSON object"}
 	}
 	return nil
-}
-
-// setDeadline replaces the read and write deadlines that the server gave a request. It removes them
-// if d is zero.
-func setDeadline(w http.ResponseWriter, d time.Duration) {
-	var until time.Time
-	if d > 0 {
-		until = time.Now().Add(d)
-	}
-	c := http.NewResponseController(w)
-	_ = c.SetReadDeadline(until)  // fails if the server has no deadlines
-	_ = c.SetWriteDeadline(until) // likewise
 }
 
 func statusOf(err error) int {
@@ -207,10 +198,8 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 	_, _ = w.Write(encode(v)) // the browser has disconnected
 }
 
-const (
-	heartbeat    = 10 * time.Second // interval between comments that keep a stream open
-	writeTimeout = 10 * time.Second // for a browser to accept events
-)
+// heartbeat is the interval between comments that keep a stream open.
+const heartbeat = 10 * time.Second
 
 // stream sends events to a browser, starting after its Last-Event-ID, until it disconnects, its user
 // loses the console or the broker closes.
@@ -223,7 +212,6 @@ func (p *Page) stream(w http.ResponseWriter, r *http.Request) {
 	p.pollNow()
 	c, anew := p.broker.resume(r.Header.Get("Last-Event-ID"))
 	gateway.SetEventStream(w.Header())
-	setDeadline(w, 0)
 	out := bytes.NewBufferString("retry: 500\n")
 	fmt.Fprintf(out, "event: hello\ndata: %s\n\n", encode(map[string]any{"anew": anew, "now": millis(time.Now())}))
 	tick := time.NewTicker(heartbeat)
@@ -253,10 +241,8 @@ func flush(w http.ResponseWriter, out *bytes.Buffer) bool {
 	if out.Len() == 0 {
 		return true
 	}
-	c := http.NewResponseController(w)
-	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout))
 	_, err := out.WriteTo(w)
-	return err == nil && c.Flush() == nil
+	return err == nil && http.NewResponseController(w).Flush() == nil
 }
 
 // millis returns t in milliseconds since the Unix epoch, as JavaScript does.

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// piece is the most that a Writer writes under one deadline. It takes half a second at 256 kbit/s.
+// piece is how much a Writer writes under one deadline, unless its Limit demands more in half that time. It takes
+// half a second at 256 kbit/s.
 const piece = 16 << 10
 
 // Limit says when a transfer has stalled.
@@ -43,7 +44,8 @@ func (r *Reader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Writer is the counterpart of Reader. Bytes count as progress when the connection's buffers accept them.
+// Writer is the counterpart of Reader. Bytes count as progress when the connection's buffers accept them:
+// see LimitUnsent.
 type Writer struct {
 	To          io.Writer
 	SetDeadline func(time.Time) error
@@ -53,10 +55,11 @@ type Writer struct {
 }
 
 func (w *Writer) Write(b []byte) (done int, err error) {
+	step := max(piece, int(float64(w.Limit.Rate)*w.Limit.Silence.Seconds()/2))
 	for done < len(b) && err == nil {
 		began, n := time.Now(), 0
 		_ = w.SetDeadline(began.Add(w.Limit.Silence - w.lag)) // a closed connection fails below
-		n, err = w.To.Write(b[done:min(done+piece, len(b))])
+		n, err = w.To.Write(b[done:min(done+step, len(b))])
 		done, w.lag = done+n, w.Limit.behind(w.lag, n, time.Since(began))
 	}
 	return done, err

@@ -106,7 +106,7 @@ func TestClientsThatStopSendingAreCutOff(t *testing.T) {
 	}
 	for range 4 {
 		got := <-answers
-		if delete(waiting, got.client); got.status != http.StatusBadRequest {
+		if delete(waiting, got.client); got.status != http.StatusServiceUnavailable {
 			t.Errorf("a client that has stopped is answered %d", got.status)
 		}
 	}
