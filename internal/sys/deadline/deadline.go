@@ -1,6 +1,6 @@
 // Package deadline provides contexts that start a timer only when somebody waits for them. Most
 // calls are answered long before their deadline, and a timer for each would cost more than the rest
-// of a small request.
+// of a small request. A deadline may also be soft: see [Soft].
 package deadline
 
 import (
@@ -14,6 +14,7 @@ import (
 type Context struct {
 	context.Context // the parent
 	at              time.Time
+	soft            softness
 
 	timed atomic.Pointer[timed] // created by the first call of Done or End
 	mu    sync.Mutex            // guards the creation of timed
@@ -26,9 +27,6 @@ type timed struct {
 
 // With returns a context with a deadline; the zero time is none. The caller must call Free or End.
 func With(parent context.Context, at time.Time) *Context {
-	if earlier, ok := parent.Deadline(); ok && (at.IsZero() || earlier.Before(at)) {
-		at = earlier
-	}
 	return &Context{Context: parent, at: at}
 }
 
@@ -67,17 +65,29 @@ func (c *Context) start() *timed {
 		return t
 	}
 	t := new(timed)
-	if c.at.IsZero() {
+	switch {
+	case c.at.IsZero():
 		t.Context, t.cancel = context.WithCancel(c.Context)
-	} else {
-		t.Context, t.cancel = context.WithDeadline(c.Context, c.at)
+	case c.soft.on.Load():
+		t.Context, t.cancel = c.startSoft()
+	default:
+		t.Context, t.cancel = context.WithDeadline(Unbounded{c.Context}, c.at)
 	}
 	c.timed.Store(t)
 	return t
 }
 
 // Deadline returns the deadline of the context.
-func (c *Context) Deadline() (time.Time, bool) { return c.at, !c.at.IsZero() }
+func (c *Context) Deadline() (time.Time, bool) {
+	at := c.own()
+	if earlier, ok := c.Context.Deadline(); ok && (at.IsZero() || earlier.Before(at)) {
+		at = earlier
+	}
+	return at, !at.IsZero()
+}
+
+// own returns the deadline without regard to the parent.
+func (c *Context) own() time.Time { return c.at.Add(time.Duration(c.soft.moved.Load())) }
 
 // Done starts the timer.
 func (c *Context) Done() <-chan struct{} { return c.start().Done() }
@@ -85,21 +95,30 @@ func (c *Context) Done() <-chan struct{} { return c.start().Done() }
 // Err does not start the timer.
 func (c *Context) Err() error {
 	if t := c.timed.Load(); t != nil {
-		return t.Err()
+		err := t.Err()
+		if err != nil && context.Cause(t) == errExpired {
+			return context.DeadlineExceeded
+		}
+		return err
 	}
 	if err := c.Context.Err(); err != nil {
 		return err
 	}
-	if !c.at.IsZero() && time.Until(c.at) <= 0 { // reads only the monotonic clock
+	if at, ok := c.Deadline(); ok && time.Until(at) <= 0 { // reads only the monotonic clock
 		return context.DeadlineExceeded
 	}
 	return nil
 }
 
 // Value returns the value of the parent. Once the timer runs, package context finds the timed
-// context through it, and then needs no goroutine for each derived context.
+// context through it, and then needs no goroutine for each derived context. A soft context hides it,
+// because derived contexts would report Canceled at the deadline.
 func (c *Context) Value(key any) any {
-	if t := c.timed.Load(); t != nil {
+	soft := c.soft.on.Load()
+	if soft && key == (softKey{}) {
+		return c
+	}
+	if t := c.timed.Load(); t != nil && !soft {
 		return t.Value(key)
 	}
 	return c.Context.Value(key)

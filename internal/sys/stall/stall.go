@@ -34,6 +34,16 @@ func (p *Progress) Idle(began time.Time) time.Duration {
 	return time.Since(began)
 }
 
+// Slow is the time from which work counts as slow.
+const Slow = 200 * time.Millisecond
+
+// Advancing reports whether work that began at the given time is slow, and has advanced within limit. Progress in
+// its first moments does not count, so work that stops on fast hardware gets no extra time.
+func (p *Progress) Advancing(began time.Time, limit time.Duration) bool {
+	last := p.last.Load()
+	return last != nil && last.Sub(began) >= Slow && time.Since(*last) < limit
+}
+
 // Timer calls a function when work has made no progress for some time. It is safe for concurrent use.
 type Timer struct {
 	progress *Progress
