@@ -11,6 +11,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/stall"
 )
 
 // The answers of a node to a preface. After a successful dial both ends know that the other is the
@@ -66,7 +68,7 @@ func (s *sockets) sendPreface(ctx context.Context, raw net.Conn, p preface, secu
 	if secure {
 		cfg := completeTLS(s.cfg.TLS())
 		cfg.ServerName = p.to
-		conn := tls.Client(raw, cfg)
+		conn := tls.Client(stall.BelowTLS(raw), cfg)
 		if err := conn.HandshakeContext(ctx); err != nil {
 			return nil, presence{}, handshakeError{err}
 		}
@@ -325,6 +327,7 @@ type wire struct {
 	kind   Kind
 }
 
+func (w *wire) NetConn() net.Conn    { return w.Conn }
 func (w *wire) LocalAddr() net.Addr  { return addr(w.owner.name) }
 func (w *wire) RemoteAddr() net.Addr { return w.remote }
 

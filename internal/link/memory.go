@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -180,7 +181,7 @@ func (n *Network) connect(ctx context.Context, address string, here, there *conn
 func (n *Network) acceptTLS(c *conn) {
 	ctx, cancel := context.WithTimeout(c.owner.life, greetTimeout)
 	defer cancel()
-	secure := tls.Server(c, completeTLS(n.cfg.ClientTLS(c.owner.name)))
+	secure := tls.Server(stall.BelowTLS(c), completeTLS(n.cfg.ClientTLS(c.owner.name)))
 	err := secure.HandshakeContext(ctx)
 	if err == nil {
 		remote := identityOf(secure.ConnectionState()).Addr(Client)
@@ -197,6 +198,7 @@ type identifiedConn struct {
 	remote net.Addr
 }
 
+func (c identifiedConn) NetConn() net.Conn    { return c.Conn }
 func (c identifiedConn) RemoteAddr() net.Addr { return c.remote }
 
 // Hang disconnects an endpoint, as if its machine hung, and frees its address for another. After resume, nodes

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/sys/oserr"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 )
 
 // tlsHandshake is the first byte of a connection with TLS.
@@ -31,7 +32,7 @@ func (s *sockets) secure(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	if first[0] != tlsHandshake {
 		return sock, nil
 	}
-	secure := tls.Server(sock, completeTLS(s.cfg.TLS()))
+	secure := tls.Server(stall.BelowTLS(sock), completeTLS(s.cfg.TLS()))
 	return secure, secure.HandshakeContext(ctx)
 }
 

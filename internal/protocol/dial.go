@@ -9,6 +9,8 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
+
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 )
 
 const (
@@ -33,13 +35,38 @@ const (
 const unused = 30 * time.Second
 
 // KeepaliveTimeout is how long the other end of a connection may take to answer a ping.
-const KeepaliveTimeout = 3 * time.Second
+const KeepaliveTimeout = liveconn.Timeout
+
+// DialTimeout limits a dial with its handshakes. These take up to five round trips, each of which may wait in the
+// queue of a saturated link.
+const DialTimeout = 5 * time.Second
+
+// WithTransfers makes the connections of [Dial] report to t.
+func WithTransfers(t *liveconn.Transfers) grpc.DialOption { return transfersOption{to: t} }
+
+type transfersOption struct {
+	grpc.EmptyDialOption
+	to *liveconn.Transfers
+}
 
 // Dial returns a connection to the named end. Each call that finds it not established connects
 // through dial, as [Connect] describes. It resolves no names, uses no proxy, and repeats no calls.
+// It closes a silent connection, and keeps a slow one: see package liveconn.
 func Dial(name string, dial func(ctx context.Context, name string) (net.Conn, error), also ...grpc.DialOption) (*grpc.ClientConn, error) {
+	transfers := new(liveconn.Transfers)
+	for _, option := range also {
+		if o, ok := option.(transfersOption); ok {
+			transfers = o.to
+		}
+	}
 	return grpc.NewClient("passthrough:///"+name, append(also,
-		grpc.WithContextDialer(dial),
+		grpc.WithContextDialer(func(ctx context.Context, name string) (net.Conn, error) {
+			raw, err := dial(ctx, name)
+			if err != nil {
+				return nil, err
+			}
+			return liveconn.Dialed(raw, liveconn.HTTP2, transfers), nil
+		}),
 		grpc.WithNoProxy(),
 		// Encryption and access control are below, in the connections of dial.
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
@@ -56,10 +83,10 @@ func Dial(name string, dial func(ctx context.Context, name string) (net.Conn, er
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff: backoff.Config{BaseDelay: redialPause, Multiplier: 1, MaxDelay: redialPause},
 			// gRPC's default is 20 s.
-			MinConnectTimeout: 2 * time.Second,
+			MinConnectTimeout: DialTimeout,
 		}),
-		// A connection whose peer is silent ends after 13 s; 10 s is gRPC's minimum.
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: KeepaliveTimeout, PermitWithoutStream: true}),
+		// These pings make liveconn check an idle connection. gRPC sees only whole frames, so its own timeout is long.
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: time.Minute, PermitWithoutStream: true}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxAnswer), grpc.ForceCodecV2(Codec{})),
 	)...)
 }

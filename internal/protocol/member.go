@@ -76,6 +76,8 @@ type memberConn struct {
 	answered atomic.Pointer[Member] // nil before the first answer
 }
 
+func (c *memberConn) NetConn() net.Conn { return c.Conn }
+
 // LocalAddr returns an address that leads back to c. gRPC shows nothing else of the connection that it
 // has chosen for a call.
 func (c *memberConn) LocalAddr() net.Addr { return memberAddr{c.Conn.LocalAddr(), c} }

@@ -23,6 +23,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -176,7 +177,7 @@ func Secure(ctx context.Context, raw net.Conn, cfg *tls.Config, name string) (ne
 			return err
 		}
 	}
-	conn := tls.Client(raw, cfg)
+	conn := tls.Client(stall.BelowTLS(raw), cfg)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = raw.Close() // the error of the handshake says more
 		return nil, err

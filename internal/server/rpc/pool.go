@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -36,6 +37,8 @@ type Pool struct {
 	life context.Context // of the connections
 	end  context.CancelFunc
 	work sync.WaitGroup
+
+	transfers sync.Map // of *liveconn.Transfers, by node
 
 	mu     sync.Mutex
 	conns  map[string]*grpc.ClientConn // by node
@@ -67,12 +70,18 @@ func (p *Pool) conn(node string) (*grpc.ClientConn, error) {
 	if cc := p.conns[node]; cc != nil {
 		return cc, nil
 	}
-	cc, err := protocol.Dial(node, p.dials.Server)
+	cc, err := protocol.Dial(node, p.dials.Server, protocol.WithTransfers(p.Transfers(node)))
 	if err != nil {
 		return nil, &store.Error{Code: store.Invalid, Op: "peer", Msg: fmt.Sprintf("node %q cannot be dialled", node), Cause: err}
 	}
 	p.conns[node] = cc
 	return cc, nil
+}
+
+// Transfers returns the progress of the gRPC connection to a node, which all services and streams share.
+func (p *Pool) Transfers(node string) *liveconn.Transfers {
+	t, _ := p.transfers.LoadOrStore(node, new(liveconn.Transfers))
+	return t.(*liveconn.Transfers)
 }
 
 // peer returns the connection for calls to a node. It does not wait until that is established.

@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
 	"github.com/dialkv/dialkv/store"
 )
@@ -39,17 +40,19 @@ func withAccounts(b *budget.Budget) grpc.ServerOption {
 }
 
 func (a accounting) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	c := &accountedConn{Conn: raw, account: a.budget.Open(func() bool {
+	c := &accountedConn{account: a.budget.Open(func() bool {
 		go func() { _ = raw.Close() }() // may block with TLS
 		return true
 	})}
+	c.Conn = liveconn.Accepted(raw, liveconn.HTTP2, &c.transfers)
 	return c, c, nil
 }
 
 // accountedConn is a connection with its account.
 type accountedConn struct {
 	net.Conn
-	account *budget.Account
+	account   *budget.Account
+	transfers liveconn.Transfers
 }
 
 func (*accountedConn) AuthType() string { return "account" }

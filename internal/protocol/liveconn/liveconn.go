@@ -1,0 +1,232 @@
+// Package liveconn tells a slow connection from a dead one, below gRPC and below the calls between nodes.
+//
+// A sender cannot see the bytes that wait in socket buffers or in a proxy, and its pings wait behind them. So an end
+// that receives a frame piece by piece sends receipts. Both ends of a working connection then keep receiving bytes,
+// however slow it is. A dialer that has written and receives nothing sends a ping, and then closes the connection.
+package liveconn
+
+import (
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/stall"
+)
+
+const (
+	// receiptInterval is the shortest time between two receipts.
+	receiptInterval = 200 * time.Millisecond
+	// pingAfter is how long a dialer waits for any byte after a write, before it sends a ping.
+	pingAfter = 500 * time.Millisecond
+	// Timeout is how long a dialer then waits before it closes the connection.
+	Timeout = 3 * time.Second
+
+	// A congested link loses packets, and TCP doubles its pause after each loss. So the timeout grows by pauseFactor
+	// times the longest pause that a transfer has survived within pauseMemory, but at most by maxGrace.
+	pauseFactor = 8
+	pauseMemory = 10 * time.Second
+	maxGrace    = 15 * time.Second
+)
+
+// ErrSilent is returned by a connection that was closed because its ping got no response.
+var ErrSilent = errors.New("the connection has become silent")
+
+// Transfers observes the successive connections to one peer. The zero value is ready for use.
+type Transfers struct {
+	// Progress advances when a part of a frame arrives at either end. Heartbeats and other small messages arrive
+	// whole, so they count only while they queue for a slow link.
+	stall.Progress
+	grace atomic.Int64
+}
+
+// Active reports whether a transfer is in progress, behind which other messages may be waiting.
+func (t *Transfers) Active() bool { return t.Idle(time.Time{}) < t.timeout() }
+
+func (t *Transfers) timeout() time.Duration { return Timeout + time.Duration(t.grace.Load()) }
+
+// Conn is a connection that inserts receipts and pings between the frames that are written to it.
+type Conn struct {
+	net.Conn
+	transfers *Transfers
+	// pieces counts the arrivals below TLS during the current Read.
+	pieces int
+
+	// writing is the lock of out. It is a channel, so that waiting for it does not stop virtual time.
+	writing   chan struct{}
+	out       scanner
+	inserting atomic.Bool
+
+	mu sync.Mutex
+	in scanner
+	// heardAt is when the last byte arrived, and frameAt when the first byte of the current frame did.
+	heardAt, frameAt time.Time
+	// receiptAt is when the last receipt was sent, and pauseAt when the grace was last set.
+	receiptAt, pauseAt time.Time
+	// watch is nil at the end that has accepted the connection.
+	watch *watch
+}
+
+// watch is the state with which a dialer detects silence.
+type watch struct {
+	timer *time.Timer
+	// wroteAt is the time of the first write after the last byte that has arrived. It is zero if there was none.
+	wroteAt time.Time
+
+	timerSet, pinged, getsReceipts, expired bool
+}
+
+// Accepted wraps a connection that a server has accepted. Its first receipt follows the first bytes of the dialer,
+// and tells it to expect receipts.
+func Accepted(raw net.Conn, f *Framing, t *Transfers) *Conn {
+	c := &Conn{Conn: raw, transfers: t, writing: make(chan struct{}, 1), in: scanner{Framing: f, seen: -f.preface}, out: scanner{Framing: f}}
+	stall.OnArrival(raw, func() {
+		c.pieces++
+		c.arrived(nil)
+	})
+	return c
+}
+
+// Dialed wraps a connection that this process has dialed.
+func Dialed(raw net.Conn, f *Framing, t *Transfers) *Conn {
+	c := Accepted(raw, f, t)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.in, c.out = c.out, c.in
+	c.watch = &watch{timer: time.AfterFunc(pingAfter, c.check), timerSet: true}
+	return c
+}
+
+// Blocked returns how long a dialer has been waiting for any response, or for the rest of a frame.
+func (c *Conn) Blocked() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.in.inside():
+		return time.Since(c.frameAt)
+	case c.watch.pinged:
+		return time.Since(c.watch.wroteAt)
+	}
+	return 0
+}
+
+func (c *Conn) Read(b []byte) (int, error) {
+	c.pieces = 0
+	n, err := c.Conn.Read(b)
+	if n > 0 {
+		c.arrived(b[:n])
+	}
+	if err != nil && c.watch != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.watch.timer.Stop(); c.watch.expired {
+			err = ErrSilent
+		}
+	}
+	return n, err
+}
+
+// arrived handles received bytes. b is nil if they are still encrypted.
+func (c *Conn) arrived(b []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now, wasInside := time.Now(), c.in.inside()
+	frame, receipt := c.in.scan(b)
+	if frame || !wasInside {
+		c.frameAt = now
+	}
+	partial := c.pieces > 1 || c.in.seen > 0
+	var pause time.Duration
+	if (wasInside || c.pieces > 1) && !c.heardAt.IsZero() {
+		pause = now.Sub(c.heardAt)
+	}
+	if w := c.watch; w != nil {
+		if w.pinged && c.transfers.Idle(time.Time{}) < now.Sub(w.wroteAt)+pingAfter { // a transfer had just advanced
+			pause = max(pause, now.Sub(w.wroteAt)-pingAfter)
+		}
+		receipt, w.getsReceipts = receipt && w.getsReceipts, receipt || w.getsReceipts // the first one confirms nothing
+		w.wroteAt, w.pinged = time.Time{}, false
+	}
+	if grace := int64(min(pauseFactor*pause, maxGrace)); grace > c.transfers.grace.Load() || now.Sub(c.pauseAt) > pauseMemory {
+		c.transfers.grace.Store(grace)
+		c.pauseAt = now
+	}
+	if partial || receipt {
+		c.transfers.Note()
+	}
+	if announce := c.watch == nil && c.heardAt.IsZero() && c.in.blindWait > 0; announce || partial && now.Sub(c.receiptAt) >= receiptInterval {
+		c.receiptAt = now
+		c.insert(c.in.receipt)
+	}
+	c.heardAt = now
+}
+
+func (c *Conn) Write(b []byte) (int, error) {
+	c.expectResponse()
+	c.writing <- struct{}{}
+	defer func() { <-c.writing }()
+	n, err := c.Conn.Write(b)
+	c.out.scan(b[:n])
+	return n, err
+}
+
+// insert sends a frame in the background. It drops the frame if another one is partly written or waits to be
+// inserted. The peer then receives those bytes instead.
+func (c *Conn) insert(frame string) {
+	if c.inserting.Swap(true) {
+		return
+	}
+	go func() {
+		defer c.inserting.Store(false)
+		c.writing <- struct{}{}
+		defer func() { <-c.writing }()
+		if !c.out.inside() {
+			c.expectResponse()
+			_, _ = c.Conn.Write([]byte(frame)) // Read reports a broken connection
+		}
+	}()
+}
+
+// expectResponse starts a dialer's wait for the next byte, unless it is waiting already.
+func (c *Conn) expectResponse() {
+	w := c.watch
+	if w == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if w.wroteAt.IsZero() {
+		w.wroteAt = time.Now()
+	}
+	if !w.timerSet {
+		w.timerSet = true
+		w.timer.Reset(pingAfter)
+	}
+}
+
+// check sends the ping or closes the connection, if either is due.
+func (c *Conn) check() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	w := c.watch
+	waited, limit := time.Since(w.wroteAt), pingAfter+c.transfers.timeout()
+	if !w.getsReceipts {
+		limit += c.in.blindWait
+	}
+	switch {
+	case w.wroteAt.IsZero():
+		w.timerSet = false
+	case waited < pingAfter:
+		w.timer.Reset(pingAfter - waited)
+	case !w.pinged:
+		w.pinged, w.wroteAt = true, time.Now().Add(-pingAfter) // the process may have been suspended
+		c.insert(c.in.ping)
+		w.timer.Reset(pingAfter)
+	case waited < limit:
+		w.timer.Reset(min(limit-waited, pingAfter))
+	default:
+		w.expired = true
+		go func() { _ = c.Close() }() // may block with TLS
+	}
+}
