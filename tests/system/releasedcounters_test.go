@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -59,7 +60,8 @@ func upgradeCountersAndSets(t *testing.T, released string) {
 		run(released, "incr", "likes/k", strconv.Itoa(delta), "--at", step.node)
 		run(released, "set", "add", "tags/k", members[i], "--at", step.node)
 	}
-	if n := sumsOf(t, c); n < len(steps) && !knowsNewestVersion(released) {
+	foldsAlready := strings.Contains(released, "release-"+sixthRelease) // its clusters have version 5
+	if n := sumsOf(t, c); n < len(steps) && !foldsAlready {
 		t.Errorf("the counter has %d sums after %d starts, although the upgrade is not finished", n, len(steps))
 	}
 	run(now, "cluster", "upgrade", "--yes")
