@@ -184,6 +184,9 @@ func (m *Members) Leave(ctx context.Context) error {
 // List returns the living members, including this node, in the order of their names.
 func (m *Members) List() []Member { return m.view.list() }
 
+// Has reports whether List includes the node.
+func (m *Members) Has(name string) bool { return m.view.has(name) }
+
 // pings is how many packets IgnoresPings sends, because some may be lost.
 const pings = 4
 

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 )
 
 // memberlist needs an IP address and a port for every name, but link finds nodes by their names. So
@@ -137,10 +138,41 @@ type lent struct {
 }
 
 func (t *transport) lend(c net.Conn) *lent {
-	return &lent{Conn: t.filter.stream(t.plain.stream(c)), keep: context.AfterFunc(t.life, func() { _ = c.Close() })}
+	return &lent{Conn: t.filter.stream(t.plain.stream(&patientStream{Conn: c})), keep: context.AfterFunc(t.life, func() { _ = c.Close() })}
 }
 
 func (l *lent) Close() error {
 	l.keep()
 	return l.Conn.Close()
+}
+
+// leastRate is the lowest rate of a stream in bytes per second. It is a small share of a slow uplink.
+const leastRate = 2 << 10
+
+// patientStream turns memberlist's deadline for a whole exchange into a limit on the time without progress, because
+// the list of members grows with the cluster. memberlist uses a stream from one goroutine.
+type patientStream struct {
+	net.Conn
+	in stall.Reader
+}
+
+func (s *patientStream) SetDeadline(at time.Time) error {
+	s.in = stall.Reader{From: s.Conn, SetDeadline: s.SetReadDeadline, Limit: stall.Limit{Silence: time.Until(at), Rate: leastRate}}
+	return nil
+}
+
+func (s *patientStream) Read(b []byte) (int, error) {
+	if s.in.From == nil {
+		return s.Conn.Read(b)
+	}
+	return s.in.Read(b)
+}
+
+// Write allows for the transfer of b, whose progress this end cannot see. The response begins only after it.
+func (s *patientStream) Write(b []byte) (int, error) {
+	if s.in.From != nil {
+		s.in.Limit.Silence += time.Duration(len(b)) * time.Second / leastRate
+		_ = s.SetWriteDeadline(time.Now().Add(s.in.Limit.Silence)) // a closed connection fails below
+	}
+	return s.Conn.Write(b)
 }

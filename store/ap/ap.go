@@ -44,6 +44,7 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/storeerr"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -92,6 +93,7 @@ func Open(cfg Config) (*Replica, error) {
 		Node: cfg.Node, Policy: cfg.Policy, Clock: cfg.Clock, Tap: cfg.Tap, Rounds: cfg.Rounds, Show: r.present.shown,
 		Dial:      func(ctx context.Context, to string) (replication.Stream, error) { return cfg.Peers.Stream(ctx, to) },
 		Call:      func(ctx context.Context, to string, b []byte) ([]byte, error) { return cfg.Peers.Call(ctx, to, b) },
+		Transfers: cfg.Transfers, Alive: cfg.Alive, Pace: cfg.Pace,
 		Connected: on.Connected, Disconnected: on.Disconnected, Sent: on.Sent, Installed: on.Installed, Refused: on.Refused,
 	})
 	return r, nil
@@ -188,8 +190,12 @@ func (r *Replica) Behind(since time.Time) bool {
 	return r.tracker.Lag.Behind(r.tracker.Current(), have, since)
 }
 
-// Stalled returns, for each reachable member, how long the replica has received none of the writes that it lacks and
-// that member has. It is 0 while the replica merges a snapshot.
+// Progress advances when writes are committed here, or are arriving here or at another member.
+func (r *Replica) Progress() *stall.Progress { return &r.tracker.Progress }
+
+// Stalled returns, for each reachable member, how long the replica has received nothing of the writes that it lacks and
+// that member has. It is 0 during the merge of a large snapshot. A member that is alive by Config.Alive also counts as
+// stalled while no stream to it opens.
 func (r *Replica) Stalled() map[string]time.Duration {
 	have, _, _ := r.views.Peek() // empty unless the replica runs
 	return r.tracker.Lag.Stalled(r.tracker.Current(), have)

@@ -23,7 +23,7 @@ import (
 const (
 	// memberWait is how long a save or a restore waits for members that it can do without.
 	memberWait = 3 * time.Second
-	// majorityWait is how long a restore waits until a majority holds a batch.
+	// majorityWait is how long a restore waits for a majority that neither holds a batch nor is receiving it.
 	majorityWait = 20 * time.Second
 	// A batch of a restore ends at either limit.
 	loadEntries, loadBytes = 1024, 1 << 20
@@ -284,7 +284,13 @@ func (l *loader) commit(ctx context.Context) error {
 		return err
 	}
 	l.batch = rest
-	ctx, cancel := context.WithTimeout(ctx, majorityWait)
-	defer cancel()
-	return l.r.replicated(ctx, "restore", last, store.WMajority, new(store.Result))
+	for {
+		began := time.Now()
+		limited, cancel := context.WithTimeout(ctx, majorityWait)
+		err := l.r.replicated(limited, "restore", last, store.WMajority, new(store.Result))
+		cancel()
+		if err == nil || ctx.Err() != nil || !l.r.spreading(last, store.WMajority, began, majorityWait) {
+			return err
+		}
+	}
 }

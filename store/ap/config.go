@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/sys/recent"
@@ -70,6 +71,14 @@ type Config struct {
 	Events Events
 	// Tap takes reports about messages and values. It is optional.
 	Tap tap.Port
+
+	// Transfers, if set, returns the progress of the connection that carries the streams which Peers opens to a member.
+	// Without it, each frame must arrive within three seconds.
+	Transfers func(peer string) *liveconn.Transfers
+	// Alive, if set, reports whether a member is known to run, for example from gossip. It must not wait.
+	Alive func(peer string) bool
+	// Pace, if set, is called before so many received bytes are applied. It may wait to limit their rate.
+	Pace func(ctx context.Context, bytes int)
 }
 
 // LogBudget limits the logs of several replicas to Bytes in total. Each may use an equal share, and also the space

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
@@ -17,6 +18,9 @@ import (
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
 	"github.com/dialkv/dialkv/store/ap/internal/state"
 )
+
+// slowStep is how long a write with a soft deadline waits for the next progress of a slow disk or link.
+const slowStep = 3 * time.Second
 
 // Write executes a put, a delete or an increment. First it waits until this replica covers c.After
 // and c.Context, so that the write is ordered after them at every replica. Then it waits until the
@@ -51,7 +55,9 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (store.Result, err
 		r.tracker.Acks.Awaited.Add(1)
 		defer r.tracker.Acks.Awaited.Add(-1)
 	}
+	stop := deadline.ExtendWhile(ctx, func(began time.Time) bool { return r.applier.Commits.Advancing(began, slowStep) })
 	did, err := r.applier.Write(ctx, w)
+	stop()
 	if err != nil {
 		return r.refusedResult(did, err), r.annotate(op, err)
 	}
@@ -186,6 +192,9 @@ func (r *Replica) check(c store.Command) error {
 // numbers in the result.
 func (r *Replica) replicated(ctx context.Context, op string, d causal.Dot, w store.W, result *store.Result) error {
 	began := time.Now()
+	if w != store.WLocal {
+		defer deadline.ExtendWhile(ctx, func(time.Time) bool { return r.spreading(d, w, began, slowStep) })()
+	}
 	for {
 		members := r.tracker.Current()
 		holders, changed := r.tracker.Acks.Holders(members.Others, d)
@@ -254,4 +263,11 @@ func noLease() error {
 	return &store.Error{
 		Code: store.Unsupported, Msg: "an ap keyspace has no leases: a TTL belongs to one value", Try: "a put with a TTL, or a cp keyspace",
 	}
+}
+
+// spreading reports whether enough members for w hold a write or have been receiving within limit. The wait for them
+// began at the given time.
+func (r *Replica) spreading(d causal.Dot, w store.W, began time.Time, limit time.Duration) bool {
+	members := r.tracker.Current()
+	return members.IsMember() && 1+r.tracker.Acks.Approaching(members.Others, d, began, limit) >= w.Of(len(members.Counted))
 }

@@ -3800,9 +3800,10 @@ type Hello struct {
 	Epoch   uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`     // of the placement the sender knows
 	// Of who opens the stream: actors that it knows to have run, and not to be closed.
 	Lives         []uint64 `protobuf:"fixed64,5,rep,packed,name=lives,proto3" json:"lives,omitempty"`
-	Closed        uint64   `protobuf:"varint,6,opt,name=closed,proto3" json:"closed,omitempty"`                        // number of the newest closure that the sender has learned
-	JoinsRows     bool     `protobuf:"varint,7,opt,name=joins_rows,json=joinsRows,proto3" json:"joins_rows,omitempty"` // the sender accepts a row of a snapshot in parts
-	Unused        []uint64 `protobuf:"fixed64,8,rep,packed,name=unused,proto3" json:"unused,omitempty"`                // recent actors of the sender that ended without a write
+	Closed        uint64   `protobuf:"varint,6,opt,name=closed,proto3" json:"closed,omitempty"`                              // number of the newest closure that the sender has learned
+	JoinsRows     bool     `protobuf:"varint,7,opt,name=joins_rows,json=joinsRows,proto3" json:"joins_rows,omitempty"`       // the sender accepts a row of a snapshot in parts
+	Unused        []uint64 `protobuf:"fixed64,8,rep,packed,name=unused,proto3" json:"unused,omitempty"`                      // recent actors of the sender that ended without a write
+	JoinsFrames   bool     `protobuf:"varint,9,opt,name=joins_frames,json=joinsFrames,proto3" json:"joins_frames,omitempty"` // the sender commits all frames that have arrived with one sync
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3891,6 +3892,13 @@ func (x *Hello) GetUnused() []uint64 {
 		return x.Unused
 	}
 	return nil
+}
+
+func (x *Hello) GetJoinsFrames() bool {
+	if x != nil {
+		return x.JoinsFrames
+	}
+	return false
 }
 
 type Entries struct {
@@ -3996,9 +4004,10 @@ func (x *Entries) GetWhole() bool {
 type Ack struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Durable       *Vector                `protobuf:"bytes,1,opt,name=durable,proto3" json:"durable,omitempty"`
-	Probe         uint64                 `protobuf:"varint,2,opt,name=probe,proto3" json:"probe,omitempty"`   // asks for an answer that names it; 0 asks nothing
-	Epoch         uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`   // of the placement the sender knows
-	Closed        uint64                 `protobuf:"varint,4,opt,name=closed,proto3" json:"closed,omitempty"` // as in Hello
+	Probe         uint64                 `protobuf:"varint,2,opt,name=probe,proto3" json:"probe,omitempty"`         // asks for an answer that names it; 0 asks nothing
+	Epoch         uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`         // of the placement the sender knows
+	Closed        uint64                 `protobuf:"varint,4,opt,name=closed,proto3" json:"closed,omitempty"`       // as in Hello
+	Receiving     bool                   `protobuf:"varint,5,opt,name=receiving,proto3" json:"receiving,omitempty"` // writes of this stream are arriving at the sender, or being committed there
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4059,6 +4068,13 @@ func (x *Ack) GetClosed() uint64 {
 		return x.Closed
 	}
 	return 0
+}
+
+func (x *Ack) GetReceiving() bool {
+	if x != nil {
+		return x.Receiving
+	}
+	return false
 }
 
 // A piece of the sender's whole state, for a peer that lacks more than its log holds.
@@ -5617,7 +5633,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\aentries\x18\x02 \x01(\v2\x16.dialkv.log.v1.EntriesH\x00R\aentries\x12&\n" +
 	"\x03ack\x18\x03 \x01(\v2\x12.dialkv.log.v1.AckH\x00R\x03ack\x125\n" +
 	"\bsnapshot\x18\x04 \x01(\v2\x17.dialkv.log.v1.SnapshotH\x00R\bsnapshotB\x06\n" +
-	"\x04kind\"\xe1\x01\n" +
+	"\x04kind\"\x84\x02\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12-\n" +
 	"\x06vector\x18\x02 \x01(\v2\x15.dialkv.log.v1.VectorR\x06vector\x12\x14\n" +
@@ -5627,7 +5643,8 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x06closed\x18\x06 \x01(\x04R\x06closed\x12\x1d\n" +
 	"\n" +
 	"joins_rows\x18\a \x01(\bR\tjoinsRows\x12\x16\n" +
-	"\x06unused\x18\b \x03(\x06R\x06unused\"\xdd\x01\n" +
+	"\x06unused\x18\b \x03(\x06R\x06unused\x12!\n" +
+	"\fjoins_frames\x18\t \x01(\bR\vjoinsFrames\"\xdd\x01\n" +
 	"\aEntries\x12\x16\n" +
 	"\x06writes\x18\x01 \x03(\fR\x06writes\x12\x14\n" +
 	"\x05probe\x18\x02 \x01(\x04R\x05probe\x12-\n" +
@@ -5637,12 +5654,13 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x06serves\x18\n" +
 	" \x01(\bR\x06serves\x12\x16\n" +
 	"\x06closed\x18\v \x01(\x04R\x06closed\x12\x14\n" +
-	"\x05whole\x18\f \x01(\bR\x05whole\"z\n" +
+	"\x05whole\x18\f \x01(\bR\x05whole\"\x98\x01\n" +
 	"\x03Ack\x12/\n" +
 	"\adurable\x18\x01 \x01(\v2\x15.dialkv.log.v1.VectorR\adurable\x12\x14\n" +
 	"\x05probe\x18\x02 \x01(\x04R\x05probe\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x16\n" +
-	"\x06closed\x18\x04 \x01(\x04R\x06closed\"\xc3\x01\n" +
+	"\x06closed\x18\x04 \x01(\x04R\x06closed\x12\x1c\n" +
+	"\treceiving\x18\x05 \x01(\bR\treceiving\"\xc3\x01\n" +
 	"\bSnapshot\x12-\n" +
 	"\x06vector\x18\x01 \x01(\v2\x15.dialkv.log.v1.VectorR\x06vector\x12.\n" +
 	"\x04rows\x18\x02 \x03(\v2\x1a.dialkv.log.v1.SnapshotRowR\x04rows\x12\x12\n" +

@@ -15,6 +15,9 @@ import (
 // long as their contexts allow.
 const MaxInFlight = 4096
 
+// maxDirect is the size of the largest request that a caller sends itself.
+const maxDirect = 4 << 10
+
 // Stream carries the requests of many callers. It must be replaced when it has ended.
 type Stream struct {
 	outbox
@@ -25,11 +28,12 @@ type Stream struct {
 	unused sync.Pool // of *request; their channels must not pass between bubbles of package synctest
 
 	// Guarded by the mu of the outbox.
-	lastID   uint64
-	pending  map[uint64]*request // sent or queued, not answered
-	closed   bool
-	timer    *time.Timer // calls checkDeadlines, for all pending requests
-	timerEnd time.Time   // zero: the timer is not set
+	lastID     uint64
+	answeredID uint64              // the highest that was answered
+	pending    map[uint64]*request // sent or queued, not answered
+	closed     bool
+	timer      *time.Timer // calls checkDeadlines, for all pending requests
+	timerEnd   time.Time   // zero: the timer is not set
 }
 
 // request is one request of a Stream.
@@ -184,7 +188,9 @@ func (s *Stream) enqueue(ctx context.Context, r *request) bool {
 	s.pending[s.lastID] = r
 	s.schedule(ctx, r)
 	mine := s.push(&r.message)
-	direct := s.Direct && len(s.pending) == 1 // with others in progress, more may join the write
+	// With others in progress, more may join the write. A direct write must not block, so it has to be small, and
+	// all earlier requests must have left the connection's buffers.
+	direct := s.Direct && len(s.pending) == 1 && s.answeredID == r.ID-1 && r.Len() <= maxDirect
 	s.mu.Unlock()
 	if mine && (!direct || s.sendBatch()) {
 		s.wake <- struct{}{} // others' requests must not keep this caller
@@ -203,15 +209,6 @@ func (s *Stream) send() {
 		runtime.Gosched() // lets callers that are about to send something join the batch
 		for s.sendBatch() {
 		}
-	}
-}
-
-// Notify queues a message and ignores its answer, if there is one.
-func (s *Stream) Notify(m protocol.Sealed) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.closed && s.push(&message{Sealed: m}) {
-		s.wake <- struct{}{} // does not block: see push
 	}
 }
 
@@ -339,6 +336,7 @@ func (s *Stream) answer(list []*request, answers []protocol.Frame) []*request {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range answers {
+		s.answeredID = max(s.answeredID, a.ID)
 		r := s.pending[a.ID]
 		if r == nil {
 			a.Free()

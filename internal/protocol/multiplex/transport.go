@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol"
 )
@@ -36,14 +35,11 @@ type GRPC struct {
 func (g GRPC) Send(batch protocol.Batch) error   { return g.Stream.SendMsg(batch) }
 func (g GRPC) Receive(in *protocol.Frames) error { return g.Stream.RecvMsg(in) }
 
-// writeWithin is how long a write may take. A node that does not read for so long will not read the
-// rest.
-const writeWithin = time.Second
-
 // errClosed is no io.EOF, because nobody reads the answers any more.
 var errClosed = errors.New("the connection was closed")
 
-// Frames is a Transport over a connection between two nodes.
+// Frames is a Transport over a connection between two nodes. It has no timeouts: the calling node closes a silent
+// connection (see package liveconn), and TCP ends the other side.
 type Frames struct {
 	conn net.Conn
 	in   *bufio.Reader
@@ -63,7 +59,6 @@ func Callers(conn net.Conn) Frames {
 // Send sends frames with one write. If that fails, it closes the connection, because a part of a
 // frame may have been written.
 func (f Frames) Send(batch protocol.Batch) error {
-	_ = f.conn.SetWriteDeadline(time.Now().Add(writeWithin)) // a closed connection fails below
 	_, err := f.conn.Write(batch.Frames())
 	batch.Free()
 	if err != nil {

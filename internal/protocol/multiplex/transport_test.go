@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"net"
 	"testing"
-	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -17,9 +16,8 @@ type memory struct {
 	writes int
 }
 
-func (m *memory) SetWriteDeadline(time.Time) error { return nil }
-func (m *memory) Close() error                     { return nil }
-func (m *memory) Read(b []byte) (int, error)       { return m.Buffer.Read(b) }
+func (m *memory) Close() error               { return nil }
+func (m *memory) Read(b []byte) (int, error) { return m.Buffer.Read(b) }
 func (m *memory) Write(b []byte) (int, error) {
 	m.writes++
 	return m.Buffer.Write(b)

@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
@@ -37,7 +38,8 @@ func serveCaller(ctx context.Context, conn net.Conn, cfg Config) {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	s := &callServer{cfg: cfg, peer: &peer{node: cfg.Node}, caller: conn.RemoteAddr()}
-	_ = multiplex.Serve(ctx, multiplex.Callers(conn), s, maxCalls, nil) // the caller's end is told by its own
+	live := liveconn.Accepted(conn, liveconn.Calls, new(liveconn.Transfers))
+	_ = multiplex.Serve(ctx, multiplex.Callers(live), s, maxCalls, nil) // the caller's end is told by its own
 }
 
 // callServer serves the calls of one connection.

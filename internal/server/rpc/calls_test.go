@@ -244,7 +244,7 @@ func TestSilentLineIsReplaced(t *testing.T) {
 			behindDoors(t, serve, func(t *testing.T, d *doors, p *Pool) {
 				began := time.Now()
 				for call(t, p) != nil {
-					if time.Since(began) > 5*silence {
+					if time.Since(began) > 5*blockedLimit/2 {
 						t.Fatalf("the line is still up after %v, %d dials", time.Since(began), d.dials.Load())
 					}
 				}
@@ -268,7 +268,7 @@ func TestSlowCallsEndNoLine(t *testing.T) {
 	}, func(t *testing.T, d *doors, p *Pool) {
 		for range 10 {
 			ctx, cancel := context.WithCancel(t.Context())
-			time.AfterFunc(2*silence, cancel)
+			time.AfterFunc(blockedLimit, cancel)
 			if _, err := p.Peers(group).Call(ctx, "n1", []byte("slow")); !errors.Is(err, store.Unknown) {
 				t.Errorf("%v", err)
 			}
@@ -286,7 +286,7 @@ func TestCallerThatLeavesEndsNoLine(t *testing.T) {
 			if readFrame(conn, r) != nil {
 				return
 			}
-			if r.GetId() > 2 { // the first two are left alone, and so is the question whether we are there
+			if r.GetId() == 0 || r.GetId() > 2 { // pings get a response, and the first two calls do not
 				_ = writeFrame(conn, &kvpb.CallResponse{Node: "n1", Id: r.GetId(), Payload: r.GetPayload()})
 			}
 		}

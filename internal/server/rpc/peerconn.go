@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -15,7 +15,9 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -90,6 +92,7 @@ func (g Peers) call(ctx context.Context, tapped *tap.Call, to string, payload []
 	if err != nil {
 		return nil, unanswered(to, err)
 	}
+	defer stream.release()
 	message, err := protocol.SealCall(&kvpb.CallRequest{
 		Cluster: g.pool.cluster, From: g.pool.self, To: to, Trace: protocol.ToTrace(ctx),
 		KeyspaceId: g.group.Keyspace, Shard: g.group.Shard, Payload: payload,
@@ -98,15 +101,12 @@ func (g Peers) call(ctx context.Context, tapped *tap.Call, to string, payload []
 	if err != nil {
 		return nil, unanswered(to, err)
 	}
-	stream.noteCall()
+	defer deadline.ExtendWhile(ctx, func(began time.Time) bool { return stream.transfers.Advancing(began, liveconn.Timeout) })()
 	tapped.Send()
-	deadline, _ := ctx.Deadline()
-	reply, ok := stream.Do(ctx, message, deadline, nil)
+	until, _ := ctx.Deadline()
+	reply, ok := stream.Do(ctx, message, until, nil)
 	if !ok {
 		return nil, unanswered(to, errors.New("the connection was closed"))
-	}
-	if reply.Ended != nil {
-		stream.checkSilence()
 	}
 	if reply.Err != nil {
 		return nil, unanswered(to, reply.Err)
@@ -138,7 +138,7 @@ func (s *PeerStream) Close() { s.cancel() }
 // Stream opens a stream to the replica on node to, and waits for its answer. The stream ends with
 // ctx. The caller must close it.
 func (g Peers) Stream(ctx context.Context, to string) (*PeerStream, error) {
-	cc, err := g.pool.conn(to)
+	cc, err := g.pool.conn(connKey{node: to, streams: true})
 	if err != nil {
 		return nil, err
 	}
@@ -173,16 +173,14 @@ func stranger(asked, answered string) error {
 }
 
 const (
-	// dialWithin limits a dial, as that of a gRPC connection.
-	dialWithin = 2 * time.Second
 	// dialPause is how long calls fail at once after a dial has failed.
 	dialPause = 100 * time.Millisecond
-	// silence is how long a node may send nothing before it gets a ping, and then before the
-	// connection is closed.
-	silence = 500 * time.Millisecond
+	// blockedLimit is how long a connection may be silent, or busy with one response, before new calls use another.
+	// The duration of its dial is added, to allow for a distant node.
+	blockedLimit = time.Second
 )
 
-// peerConn is the connection for calls to one node. When it has ended, the next call dials again.
+// peerConn is the connection for calls to one node. When it has ended or is blocked, the next call dials again.
 type peerConn struct {
 	pool *Pool
 	node string
@@ -199,17 +197,22 @@ func unanswered(node string, cause error) error {
 	return &store.Error{Code: store.Unknown, Op: "peer", Node: node, Msg: node + " has not responded", Cause: cause}
 }
 
-// open returns a stream that has not ended. A dial goes on when its caller has left, because others
-// may need the connection.
+// open returns a stream that has not ended, which the caller must release. A dial goes on when its caller has left,
+// because others may need the connection.
 func (c *peerConn) open(ctx context.Context) (*callStream, error) {
 	for {
 		c.mu.Lock()
+		if s := c.stream; s != nil && (s.Ended() || s.conn.Blocked() >= blockedLimit+s.dialTime) {
+			c.stream = nil
+			s.release()
+		}
 		switch {
 		case c.pool.life.Err() != nil:
 			defer c.mu.Unlock()
 			return nil, context.Cause(c.pool.life)
-		case c.stream != nil && !c.stream.Ended():
+		case c.stream != nil:
 			defer c.mu.Unlock()
+			c.stream.users.Add(1)
 			return c.stream, nil
 		case c.err != nil && time.Since(c.failed) < dialPause:
 			defer c.mu.Unlock()
@@ -236,8 +239,9 @@ func (c *peerConn) settle() {
 }
 
 func (c *peerConn) connect() {
-	ctx, cancel := context.WithTimeout(c.pool.life, dialWithin)
+	ctx, cancel := context.WithTimeout(c.pool.life, protocol.DialTimeout)
 	defer cancel()
+	began := time.Now()
 	conn, err := c.pool.dials.Calls(ctx, c.node)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -247,61 +251,36 @@ func (c *peerConn) connect() {
 		c.failed = time.Now()
 		return
 	}
-	s := &callStream{Frames: multiplex.Calls(conn), conn: conn}
-	s.Stream = multiplex.NewStream(s, multiplex.Options{Direct: true})
+	life, end := context.WithCancel(c.pool.life)
+	s := &callStream{end: end, dialTime: time.Since(began)}
+	s.conn = liveconn.Dialed(conn, liveconn.Calls, &s.transfers)
+	s.Stream = multiplex.NewStream(multiplex.Calls(s.conn), multiplex.Options{Direct: true})
+	s.users.Store(1)
 	c.stream = s
 	c.pool.work.Go(func() {
-		stop := context.AfterFunc(c.pool.life, s.close)
+		defer end()
+		stop := context.AfterFunc(life, s.close)
 		defer stop()
 		s.Run(s.close)
 	})
 }
 
-// callStream is a stream of calls over one connection, and notes how long the node has been silent.
+// callStream is a stream of calls over one connection.
 type callStream struct {
 	*multiplex.Stream
-	multiplex.Frames
-	conn net.Conn
-
-	mu          sync.Mutex
-	silentSince time.Time // when the first call was made after the last frame was received; zero: none was
-	pinged      time.Time // when the silent node got a ping; zero: it got none
+	conn      *liveconn.Conn
+	transfers liveconn.Transfers
+	dialTime  time.Duration
+	end       context.CancelFunc
+	// users counts the calls in progress, and the peerConn until it replaces the stream.
+	users atomic.Int64
 }
 
 func (s *callStream) close() { _ = s.conn.Close() } // fails only if it was closed before
 
-// noteCall is called before each call.
-func (s *callStream) noteCall() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.silentSince.IsZero() {
-		s.silentSince = time.Now()
-	}
-}
-
-// Receive receives frames.
-func (s *callStream) Receive(in *protocol.Frames) error {
-	err := s.Frames.Receive(in)
-	s.mu.Lock()
-	s.silentSince, s.pinged = time.Time{}, time.Time{}
-	s.mu.Unlock()
-	return err
-}
-
-// checkSilence is called when a caller has left without an answer. The call may be a slow one. But if
-// the node has sent nothing for long it gets a ping, and if it does not answer that either, the
-// connection is closed: the node may have vanished, and the next dial will tell.
-func (s *callStream) checkSilence() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch {
-	case s.silentSince.IsZero() || time.Since(s.silentSince) < silence:
-	case s.pinged.IsZero():
-		s.pinged = time.Now()
-		if ping, err := protocol.SealCall(new(kvpb.CallRequest)); err == nil {
-			s.Notify(ping)
-		}
-	case time.Since(s.pinged) >= silence:
-		s.close()
+// release closes the connection after its last user, so that abandoned responses do not occupy a slow link.
+func (s *callStream) release() {
+	if s.users.Add(-1) == 0 {
+		s.end()
 	}
 }

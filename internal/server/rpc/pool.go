@@ -38,12 +38,19 @@ type Pool struct {
 	end  context.CancelFunc
 	work sync.WaitGroup
 
-	transfers sync.Map // of *liveconn.Transfers, by node
+	transfers sync.Map // of *liveconn.Transfers, by connKey
 
 	mu     sync.Mutex
-	conns  map[string]*grpc.ClientConn // by node
+	conns  map[connKey]*grpc.ClientConn
 	peers  map[string]*peerConn
 	closed bool
+}
+
+// connKey names a gRPC connection. The streams of replicas have their own, so that a request for a node's status
+// does not wait behind their data.
+type connKey struct {
+	node    string
+	streams bool
 }
 
 // NewPool returns a pool for the node self of the cluster. Without a cluster it can only use Admin.
@@ -52,7 +59,7 @@ func NewPool(ctx context.Context, dials Dials, self, cluster string) *Pool {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	return &Pool{
 		dials: dials, self: self, cluster: cluster, life: life, end: end,
-		conns: make(map[string]*grpc.ClientConn), peers: make(map[string]*peerConn),
+		conns: make(map[connKey]*grpc.ClientConn), peers: make(map[string]*peerConn),
 	}
 }
 
@@ -60,27 +67,34 @@ func (p *Pool) closing() error {
 	return &store.Error{Code: store.Unavailable, Op: "peer", Node: p.self, Msg: "this node is closing"}
 }
 
-// conn returns the gRPC connection to a node. It does not wait until that is established.
-func (p *Pool) conn(node string) (*grpc.ClientConn, error) {
+// conn returns a gRPC connection to a node. It does not wait until that is established.
+func (p *Pool) conn(key connKey) (*grpc.ClientConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return nil, p.closing()
 	}
-	if cc := p.conns[node]; cc != nil {
+	if cc := p.conns[key]; cc != nil {
 		return cc, nil
 	}
-	cc, err := protocol.Dial(node, p.dials.Server, protocol.WithTransfers(p.Transfers(node)))
+	cc, err := protocol.Dial(key.node, p.dials.Server, protocol.WithTransfers(p.transfersOf(key)))
 	if err != nil {
-		return nil, &store.Error{Code: store.Invalid, Op: "peer", Msg: fmt.Sprintf("node %q cannot be dialled", node), Cause: err}
+		return nil, &store.Error{Code: store.Invalid, Op: "peer", Msg: fmt.Sprintf("node %q cannot be dialled", key.node), Cause: err}
 	}
-	p.conns[node] = cc
+	p.conns[key] = cc
 	return cc, nil
 }
 
-// Transfers returns the progress of the gRPC connection to a node, which all services and streams share.
-func (p *Pool) Transfers(node string) *liveconn.Transfers {
-	t, _ := p.transfers.LoadOrStore(node, new(liveconn.Transfers))
+// Transfers returns the progress of the gRPC connection to a node, which all services share.
+func (p *Pool) Transfers(node string) *liveconn.Transfers { return p.transfersOf(connKey{node: node}) }
+
+// StreamTransfers is Transfers for the connection of Peers.Stream.
+func (p *Pool) StreamTransfers(node string) *liveconn.Transfers {
+	return p.transfersOf(connKey{node: node, streams: true})
+}
+
+func (p *Pool) transfersOf(key connKey) *liveconn.Transfers {
+	t, _ := p.transfers.LoadOrStore(key, new(liveconn.Transfers))
 	return t.(*liveconn.Transfers)
 }
 
@@ -126,7 +140,7 @@ func (p *Pool) Migration(node string) (kvpb.MigrationClient, error) {
 }
 
 func serviceOf[C any](p *Pool, node string, newClient func(grpc.ClientConnInterface) C) (client C, err error) {
-	cc, err := p.conn(node)
+	cc, err := p.conn(connKey{node: node})
 	if err != nil {
 		return client, err
 	}

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -12,8 +13,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -65,8 +68,10 @@ func (e *Endpoint) pull(ctx context.Context, peer string) {
 		began := time.Now()
 		err := e.pullOnce(ctx, peer)
 		if ctx.Err() != nil {
+			e.tracker.Lag.Disconnected(peer, false)
 			return
 		}
+		e.tracker.Lag.Disconnected(peer, e.cfg.Alive != nil && e.cfg.Alive(peer))
 		e.cfg.Disconnected(peer, err)
 		if time.Since(began) > mostPause {
 			pause = leastPause
@@ -92,39 +97,52 @@ func (e *Endpoint) pauseStream(ctx context.Context, peer string, pause time.Dura
 	}
 }
 
-// puller is the receiving end of one stream. One goroutine receives frames, another sends
-// acknowledgements.
+// puller is the receiving end of one stream. Separate goroutines receive frames, apply them, send
+// acknowledgements, and watch for silence.
 type puller struct {
 	e      *Endpoint
 	ctx    context.Context // ends with the stream
 	peer   string
 	stream Stream
-	quiet  *time.Timer // ends the stream when the peer is silent for too long
 	probes *probes
 	life   causal.Actor // of the peer
 
-	entries  []codec.Entry // of the last frame, reused; only used by receive
+	// transfers is the progress of the connection, which the streams of all groups share.
+	transfers *liveconn.Transfers
+	// heard advances with each frame, and received only with writes.
+	heard, received stall.Progress
+	// applying is set while frames are applied. A slow disk on this side does not mean that the peer is silent.
+	applying atomic.Bool
+
+	entries  []codec.Entry // of the next commit, reused; only used by receive
 	incoming *incoming     // a snapshot that is arriving; only used by receive
 	known    atomic.Uint64 // number of the newest closure that the peer has learned
 	ended    func()        // called when no more frames can arrive; only used by receive, nil before the hello
 }
 
-// pullOnce runs one stream until it ends, and returns the reason. Both goroutines have ended by
+// pullOnce runs one stream until it ends, and returns the reason. Its goroutines have ended by
 // then.
 func (e *Endpoint) pullOnce(ctx context.Context, peer string) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	quiet := time.AfterFunc(silence, func() { cancel(ErrSilent) })
-	defer quiet.Stop()
 	ends, ctx := errgroup.WithContext(ctx)
-	stream, err := e.cfg.Dial(ctx, peer)
-	if err != nil {
-		return errors.Join(context.Cause(ctx), err)
+	p := &puller{e: e, ctx: ctx, peer: peer, probes: newProbes(), transfers: new(liveconn.Transfers)}
+	if e.cfg.Transfers != nil {
+		p.transfers = e.cfg.Transfers(peer)
 	}
-	p := &puller{e: e, ctx: ctx, peer: peer, stream: stream, quiet: quiet, probes: newProbes()}
-	ends.Go(p.receive)
-	ends.Go(p.acknowledge)
-	err = ends.Wait()
+	ends.Go(p.watch)
+	ends.Go(func() (err error) {
+		if p.stream, err = e.cfg.Dial(ctx, peer); err != nil {
+			return err
+		}
+		ends.Go(p.acknowledge)
+		if err := p.greet(); err != nil {
+			return err
+		}
+		in := make(inbox, 1)
+		ends.Go(func() error { return p.receive(in) })
+		in.fill(ctx, p.stream)
+		return nil
+	})
+	err := ends.Wait()
 	p.dropSnapshot()
 	if p.ended != nil {
 		p.ended()
@@ -135,86 +153,149 @@ func (e *Endpoint) pullOnce(ctx context.Context, peer string) error {
 	return context.Cause(ctx)
 }
 
-// receive applies the writes of the peer. It stops the silence timer while it applies a frame,
-// because a slow disk on this side does not mean that the peer is silent.
-func (p *puller) receive() error {
+// watch returns ErrSilent when no frame has arrived for too long, and none can be waiting behind a transfer.
+func (p *puller) watch() error {
+	began := time.Now()
+	for wait := silence; sleep.For(p.ctx, wait) == nil; {
+		if wait = silence - p.heard.Idle(began); wait > 0 {
+			continue
+		}
+		if wait = heartbeat; p.applying.Load() {
+			continue
+		}
+		if !p.transfers.Active() {
+			return ErrSilent
+		}
+		if p.transfers.Idle(began) < heartbeat {
+			p.noteReceived()
+		}
+	}
+	return nil
+}
+
+// noteReceived records that writes of the peer have arrived, or that the bytes ahead of them have.
+func (p *puller) noteReceived() {
+	p.received.Note()
+	p.e.tracker.Progress.Note()
+	p.e.tracker.Lag.Receiving(p.peer)
+}
+
+// greet receives the hello of the peer.
+func (p *puller) greet() error {
 	hello, held, err := p.e.recvHello(p.stream, p.peer)
 	if err != nil {
 		return err
 	}
 	have, _, _ := p.e.views.Peek() // empty if the replica has stopped
 	p.e.tracker.Lag.Heard(p.peer, held, have)
-	defer p.e.tracker.Lag.Disconnected(p.peer)
 	p.life = causal.Actor(hello.Actor)
 	p.ended = p.e.tracker.Actors.BeginReceiving(p.peer, p.life)
 	p.known.Store(hello.Closed)
 	p.e.tracker.Fresh.StreamReopened(p.peer)
 	p.e.cfg.Connected(p.peer)
+	return nil
+}
+
+// receive applies the frames in the inbox until the stream ends.
+func (p *puller) receive(in inbox) error {
 	for {
-		p.quiet.Reset(silence)
-		f, err := recv(p.stream)
-		if err != nil {
-			return err
-		}
-		p.quiet.Stop()
-		came := time.Now()
-		p.e.tracker.NoteFrame(came)
-		if piece := f.GetSnapshot(); piece != nil {
-			if err := p.takeSnapshot(piece); err != nil {
+		p.heard.Note()
+		p.applying.Store(false)
+		select {
+		case a := <-in:
+			p.applying.Store(true)
+			if p.e.cfg.Pace != nil && a.bytes > 0 {
+				p.e.cfg.Pace(p.ctx, a.bytes)
+			}
+			if err := cmp.Or(p.apply(a.frames), a.err); err != nil {
 				return err
 			}
-			continue
-		}
-		p.tapReceived(f.GetEntries())
-		entries, err := p.decode(f)
-		if err == nil && len(entries) > 0 {
-			err = p.e.applier.Replicate(p.peer, entries)
-		}
-		clear(entries) // their values refer to the frame
-		if err != nil {
-			return err
-		}
-		if err := p.answered(f.GetEntries(), came); err != nil {
-			return err
+		case <-p.ctx.Done():
+			return nil
 		}
 	}
 }
 
-// decode returns the entries of a frame that this replica lacks. It returns an error if any entry
-// of the frame is invalid.
-func (p *puller) decode(f *logpb.Frame) ([]codec.Entry, error) {
+// apply applies frames in their order. Consecutive frames of entries share a commit.
+func (p *puller) apply(frames []arrival) error {
+	first := 0
+	for i, f := range frames {
+		p.e.tracker.NoteFrame(f.at)
+		piece := f.GetSnapshot()
+		if piece == nil {
+			p.tapReceived(f.GetEntries())
+			if err := p.decode(f.Frame); err != nil {
+				return cmp.Or(p.commit(frames[first:i]), err)
+			}
+			continue
+		}
+		if err := p.commit(frames[first:i]); err != nil {
+			return err
+		}
+		if err := p.takeSnapshot(piece); err != nil {
+			return err
+		}
+		if first = i + 1; len(piece.Rows) > 0 {
+			p.noteReceived()
+		}
+	}
+	return p.commit(frames[first:])
+}
+
+// commit commits the entries that were decoded from the frames, and then uses their answers to probes.
+func (p *puller) commit(frames []arrival) error {
+	if len(p.entries) > 0 {
+		p.received.Note()
+		if err := p.e.applier.Replicate(p.peer, p.entries); err != nil {
+			return err
+		}
+		p.noteReceived()
+		clear(p.entries) // their values refer to the frames
+		p.entries = p.entries[:0]
+	}
+	for _, f := range frames {
+		if err := p.answered(f.GetEntries(), f.at); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// decode adds the entries of a frame that this replica lacks to p.entries. It adds none, and returns an error, if any
+// entry of the frame is invalid.
+func (p *puller) decode(f *logpb.Frame) error {
 	frame := f.GetEntries()
 	if frame == nil || p.incoming != nil {
-		return nil, codec.Garbage("a source sends entries, or a snapshot to its end, not %T", f.GetKind())
+		return codec.Garbage("a source sends entries, or a snapshot to its end, not %T", f.GetKind())
 	}
 	if len(frame.Writes) > frameEntries {
-		return nil, codec.Garbage("a frame has %d entries, the limit is %d", len(frame.Writes), frameEntries)
+		return codec.Garbage("a frame has %d entries, the limit is %d", len(frame.Writes), frameEntries)
 	}
 	known, _, err := p.e.views.Peek()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	entries := p.entries[:0]
+	entries := p.entries
 	for _, raw := range frame.Writes {
 		if d, err := codec.DotOf(raw); err == nil && known.Has(d) {
 			continue // already received from another member
 		}
 		e, err := codec.DecodeEntry(raw)
 		if err != nil {
-			return nil, codec.GarbageError{Cause: err}
+			return codec.GarbageError{Cause: err}
 		}
 		if (e.Count != nil) != (p.e.cfg.Policy == store.Counter) {
-			return nil, codec.Garbage("the write %s does not match the policy %v", e.Dot, p.e.cfg.Policy)
+			return codec.Garbage("the write %s does not match the policy %v", e.Dot, p.e.cfg.Policy)
 		}
 		entries = append(entries, e)
 	}
-	p.entries = entries
+	p.entries, entries = entries, entries[len(p.entries):]
 	if len(entries) < len(frame.Writes) { // so that a few entries do not keep a large frame in memory
 		for i := range entries {
 			entries[i].Raw = bytes.Clone(entries[i].Raw)
 		}
 	}
-	return entries, nil
+	return nil
 }
 
 // answered uses the answer to a probe, if the frame has one.
@@ -260,7 +341,7 @@ func (p *puller) acknowledge() error {
 	beat := time.NewTicker(heartbeat)
 	defer beat.Stop()
 	wanted := p.e.tracker.Fresh.Urgent(p.peer)
-	said, probe := uint64(0), true
+	said, probe, due, skipped := uint64(0), true, false, false
 	for {
 		// The placement is read before the view, so that the view holds everything that was applied
 		// when the placement was confirmed.
@@ -271,16 +352,18 @@ func (p *puller) acknowledge() error {
 		}
 		remote := v.Remote
 		// The peer needs no acknowledgement of this replica's own writes.
-		if probe || remote != said {
+		if probe || due || remote != said {
 			if err := p.ack(v, placement, probe); err != nil {
 				return err
 			}
-			said, probe = remote, false
+			said, probe, due = remote, false, false
 		}
 		select {
 		case <-changed:
 		case <-beat.C:
-			probe = true
+			probe = p.checkQueue() < backedUp
+			skipped = !probe && !skipped
+			due = !skipped
 		case <-wanted:
 			probe = true
 		case <-p.ctx.Done():
@@ -289,8 +372,20 @@ func (p *puller) acknowledge() error {
 	}
 }
 
+// checkQueue returns how long the answer to a probe has been waiting behind a transfer that still advances, or 0.
+// Such a wait counts as receiving.
+func (p *puller) checkQueue() time.Duration {
+	asked, ok := p.probes.oldest()
+	if !ok || !p.transfers.Advancing(asked, heartbeat) {
+		return 0
+	}
+	p.noteReceived()
+	return time.Since(asked)
+}
+
 func (p *puller) ack(held *state.View, placement uint64, probe bool) error {
 	ack := &logpb.Ack{Durable: p.e.frequent(held, p.known.Load()), Epoch: placement, Closed: held.Closures.Number()}
+	ack.Receiving = p.received.Idle(time.Time{}) < 2*heartbeat
 	if probe {
 		now := time.Now()
 		if ack.Probe = p.probes.add(now); ack.Probe != 0 {
@@ -326,6 +421,14 @@ func (p *probes) add(now time.Time) uint64 {
 	p.last++
 	p.sent[p.last] = now
 	return p.last
+}
+
+// oldest returns when the oldest unanswered probe was sent, if there is one.
+func (p *probes) oldest() (time.Time, bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	at, ok := p.sent[p.last+1-uint64(len(p.sent))]
+	return at, ok
 }
 
 // take returns when the named probe was sent, and drops it and all earlier ones. It returns false

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/store"
@@ -34,7 +35,7 @@ type Stream interface {
 }
 
 // Config configures an endpoint. Each field means the same as in the Config, the Peers or the Events of
-// package ap, and none has a default.
+// package ap, and only Transfers, Alive and Pace may be nil.
 type Config struct {
 	Node   string
 	Policy store.Policy
@@ -46,6 +47,10 @@ type Config struct {
 
 	Dial func(ctx context.Context, to string) (Stream, error)
 	Call func(ctx context.Context, to string, payload []byte) ([]byte, error)
+
+	Transfers func(peer string) *liveconn.Transfers
+	Alive     func(peer string) bool
+	Pace      func(ctx context.Context, bytes int)
 
 	Connected             func(peer string)
 	Disconnected, Refused func(peer string, err error)
@@ -69,12 +74,18 @@ func New(a *state.Applier, cfg Config) *Endpoint {
 
 // A stream carries frames. The puller opens it to receive entries: it sends a hello, then
 // acknowledgements and probes. The source sends a hello, then entries in the order of its log, and
-// answers to probes. Each side sends at least one frame per heartbeat. A side that receives none
-// for the duration of silence ends the stream.
+// answers to probes. Each side sends a frame per heartbeat, unless a slow link is backed up.
 const (
 	wireVersion = 1
 	heartbeat   = 500 * time.Millisecond
-	silence     = 3 * time.Second
+	// silence is how long a puller waits for a frame, unless its connection is busy with a transfer.
+	silence = liveconn.Timeout
+	// sourceSilence is how long a source waits for a frame. It only frees resources, because the puller replaces a
+	// dead stream. It is long because a puller sends nothing while the opening of its stream waits behind other data.
+	sourceSilence = time.Minute
+	// backedUp is the age of an unanswered probe from which a puller on a busy connection sends no more probes, and
+	// only every second heartbeat. The heartbeats of many groups could otherwise fill a slow link.
+	backedUp = 3 * heartbeat
 	// sendWindow is how long after an acknowledgement a source sends writes. A peer that only receives cannot follow
 	// the catalog, on which later writes may depend. Nodes issue marks without a peer after a second of its silence.
 	sendWindow = heartbeat * 3 / 2
@@ -83,6 +94,9 @@ const (
 	// frameBytes.
 	frameEntries = 512
 	frameBytes   = 1 << 20
+	// smallFrame replaces frameBytes for a peer that joins frames. It takes a second at 256 kbit/s, so writes become
+	// visible steadily, and a broken stream loses little.
+	smallFrame = 32 << 10
 )
 
 // The encoding of a frame of entries starts with entriesTag, and each write in it with writeTag.
@@ -93,7 +107,7 @@ const (
 
 var (
 	// ErrSilent ends a stream on which nothing arrives.
-	ErrSilent  = fmt.Errorf("nothing was heard for %s", silence)
+	ErrSilent  = errors.New("the peer has become silent")
 	errAnother = errors.New("this replica continues as another actor")
 	// ErrSuperseded ends a stream that the peer has given up.
 	ErrSuperseded = errors.New("the peer has opened a newer stream")
@@ -166,7 +180,8 @@ func (e *Endpoint) assumed(v *state.View) uint64 {
 
 func (e *Endpoint) sendHello(s Stream, actor causal.Actor, placement uint64, held *state.View, lives []causal.Actor) error {
 	hello := &logpb.Hello{
-		Version: wireVersion, Actor: uint64(actor), Epoch: placement, JoinsRows: true, Unused: e.tracker.Actors.Unused(e.cfg.Node),
+		Version: wireVersion, Actor: uint64(actor), Epoch: placement, JoinsRows: true, JoinsFrames: true,
+		Unused: e.tracker.Actors.Unused(e.cfg.Node),
 	}
 	if held != nil {
 		hello.Vector, hello.Closed = e.compact(held.Vector, e.assumed(held)), held.Closures.Number()

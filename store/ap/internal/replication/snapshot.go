@@ -24,8 +24,8 @@ import (
 const patience = 2 * time.Second
 
 const (
-	// partBytes is the size of the parts in which a larger row is sent. In one frame it might take longer to
-	// arrive than the peer waits. A row with a single value is never divided.
+	// partBytes is the size of the parts in which a larger row is sent. One frame might exceed the
+	// limit of a message. A row with a single value is never divided.
 	partBytes = store.MaxValue + 1<<10
 	// maxRow limits the parts of one row together. All members on different sides of a partition write less
 	// than half as much to a key.

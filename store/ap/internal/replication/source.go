@@ -30,8 +30,9 @@ type source struct {
 	quiet  *time.Timer   // ends the stream when the peer is silent for too long
 	news   chan struct{} // has room for one; gets a value when the fields below have changed
 
-	pace      pace // only used by send
-	joinsRows bool // the peer accepts a row of a snapshot in parts; set before the first news
+	pace        pace // only used by send
+	joinsRows   bool // the peer accepts a row of a snapshot in parts; set before the first news
+	joinsFrames bool // the peer commits several frames together; set with joinsRows
 
 	mu      sync.Mutex
 	have    *causal.History // writes that the peer has confirmed
@@ -46,7 +47,7 @@ type source struct {
 func (e *Endpoint) ServeStream(ctx context.Context, from string, number uint64, s Stream) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	quiet := time.AfterFunc(silence, func() { cancel(ErrSilent) })
+	quiet := time.AfterFunc(sourceSilence, func() { cancel(ErrSilent) })
 	defer quiet.Stop()
 	ends, ctx := errgroup.WithContext(ctx)
 	src := &source{e: e, ctx: ctx, life: e.tracker.Actors.Own(), peer: from, stream: s, number: number, quiet: quiet, news: make(chan struct{}, 1)}
@@ -85,7 +86,7 @@ func (s *source) receive() error {
 	if err != nil {
 		return err
 	}
-	s.joinsRows = hello.JoinsRows
+	s.joinsRows, s.joinsFrames = hello.JoinsRows, hello.JoinsFrames
 	s.e.noteActors(hello)
 	s.tapReceived(durable, 0)
 	if !s.e.tracker.Acks.Confirm(s.peer, s.number, durable, hello.Epoch) {
@@ -111,6 +112,10 @@ func (s *source) receive() error {
 		s.tapReceived(durable, ack.Probe)
 		if !s.e.tracker.Acks.Confirm(s.peer, s.number, durable, ack.Epoch) {
 			return ErrSuperseded
+		}
+		if ack.Receiving {
+			s.e.tracker.Acks.NoteReceiving(s.peer)
+			s.e.tracker.Progress.Note()
 		}
 		if mutant.M33 {
 			s.e.counted(s.peer, causal.Actor(hello.Actor), durable)
@@ -145,12 +150,11 @@ func (s *source) send() error {
 			return err
 		}
 		if l.frame != nil {
-			s.tapSent(l.frame)
-			if err := send(s.stream, &logpb.Frame{Kind: &logpb.Frame_Entries{Entries: l.frame}}); err != nil {
+			if err := s.sendEntries(l.frame); err != nil {
 				return err
 			}
 			if !l.full {
-				s.pace.sent(len(l.frame.Writes), s.e.cfg.Rounds.Busy(), time.Now())
+				s.pace.sent(len(l.writes), s.e.cfg.Rounds.Busy(), time.Now())
 			}
 		}
 		switch {
@@ -184,12 +188,31 @@ func (s *source) send() error {
 	return context.Cause(ctx)
 }
 
+// sendEntries sends a frame, as several small ones if the peer joins them. The last one answers the probe.
+func (s *source) sendEntries(frame *logpb.Entries) error {
+	emit := func(part *logpb.Entries) error {
+		s.tapSent(part)
+		return send(s.stream, &logpb.Frame{Kind: &logpb.Frame_Entries{Entries: part}})
+	}
+	writes, first, size := frame.Writes, 0, 0
+	for i, w := range writes {
+		if size += len(w); s.joinsFrames && size > smallFrame && i > first {
+			if err := emit(&logpb.Entries{Writes: writes[first:i]}); err != nil {
+				return err
+			}
+			first, size = i, len(w)
+		}
+	}
+	frame.Writes = writes[first:]
+	return emit(frame)
+}
+
 func (s *source) heard(durable *causal.History, known, probe uint64) {
 	s.mu.Lock()
 	s.have, s.known, s.heardAt = durable, known, time.Now()
 	s.probe = cmp.Or(probe, s.probe)
 	s.mu.Unlock()
-	s.quiet.Reset(silence)
+	s.quiet.Reset(sourceSilence)
 	wake.Notify(s.news)
 }
 

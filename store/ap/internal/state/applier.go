@@ -20,6 +20,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/sys/recent"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -56,6 +57,7 @@ type Config struct {
 type Applier struct {
 	Views   *Views           // gets a view after each commit
 	Tracker *tracker.Tracker // gets each placement once it is durable
+	Commits stall.Progress   // advances with each commit of writes
 
 	cfg   Config
 	space *engine.Space
@@ -267,6 +269,10 @@ func (a *Applier) apply(ctx context.Context) error {
 		}
 		a.state.remember()
 		a.publish()
+		if g.applied > 0 {
+			a.Commits.Note()
+			a.Tracker.Progress.Note()
+		}
 		a.cfg.Committed(g.applied, g.local, time.Since(began))
 		if g.local > 0 {
 			a.expect(g.local, time.Since(began))

@@ -3,7 +3,9 @@ package tracker
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
@@ -23,6 +25,7 @@ type confirmed struct {
 	stream    uint64 // its number; older streams are ignored
 	vector    *causal.History
 	placement uint64 // number of the placement that the peer had confirmed by then
+	receiving stall.Progress
 }
 
 func newAcks() *Acks {
@@ -58,6 +61,25 @@ func (a *Acks) Confirm(peer string, stream uint64, vector *causal.History, place
 	p.stream, p.vector, p.placement = stream, vector, placement
 	a.changed.All()
 	return true
+}
+
+// NoteReceiving records that writes are arriving at a peer. It must follow Confirm.
+func (a *Acks) NoteReceiving(peer string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.peers[peer].receiving.Note()
+}
+
+// Approaching returns how many of the peers hold d, or are receiving by the rule of [stall.Progress.Advancing].
+func (a *Acks) Approaching(peers []string, d causal.Dot, began time.Time, limit time.Duration) (n int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, node := range peers {
+		if p := a.peers[node]; p != nil && (p.vector.Has(d) || p.receiving.Advancing(began, limit)) {
+			n++
+		}
+	}
+	return n
 }
 
 // place drops the acknowledgements of nodes that are no longer members and invalidates their

@@ -20,19 +20,24 @@ const (
 // it keeps one vector as a target until the replica covers it. So new writes neither move the target nor count as
 // progress.
 type Lag struct {
-	mu      sync.Mutex
-	peers   map[string]*peerLag
-	merging bool // a snapshot is arriving, so no other writes of peers are applied
+	mu    sync.Mutex
+	peers map[string]*peerLag
+	// mergingSince is when a snapshot began to arrive, or zero. No other writes of peers are applied meanwhile.
+	mergingSince time.Time
 }
 
 type peerLag struct {
 	connected      bool
 	disconnectedAt time.Time
+	// alive reports whether the peer was known to run when its last stream failed.
+	alive bool
+	// heardAt is when the peer last reported its vector or delivered data, or else when it was found alive.
+	heardAt time.Time
 
 	target     *causal.History
 	targetAt   time.Time // when the peer reported target
 	missing    uint64    // number of writes in target that this replica lacks
-	progressAt time.Time // when missing last fell, or was last 0
+	progressAt time.Time // when missing last fell or was 0, or data last arrived
 	coveredAt  time.Time // targetAt of the last covered target
 }
 
@@ -40,6 +45,9 @@ type peerLag struct {
 func (p *peerLag) reachable() bool {
 	return p != nil && (p.connected || time.Since(p.disconnectedAt) < reconnectTime)
 }
+
+// expected reports whether writes of the peer should be arriving. p may be nil.
+func (p *peerLag) expected() bool { return p.reachable() || p != nil && p.alive }
 
 // update compares the target with the vector of this replica.
 func (p *peerLag) update(have *causal.History) {
@@ -56,22 +64,37 @@ func (l *Lag) Heard(peer string, held, have *causal.History) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := l.peers[peer]
-	if !p.reachable() {
+	if !p.expected() {
 		p = &peerLag{}
 		l.peers[peer] = p
 	}
-	p.connected = true
+	p.connected, p.heardAt = true, time.Now()
 	p.update(have)
 	if p.missing == 0 || !held.Covers(p.target) { // a crash may have lost a part of the target
 		p.target, p.targetAt, p.missing = held, time.Now(), held.Beyond(have)
 	}
 }
 
-// Disconnected records that the stream of a peer has ended.
-func (l *Lag) Disconnected(peer string) {
+// Receiving records that data of a peer is arriving, although it may not complete a missing write yet.
+func (l *Lag) Receiving(peer string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if p := l.peers[peer]; p != nil && p.connected {
+	if p := l.peers[peer]; p != nil {
+		p.heardAt = time.Now()
+		p.progressAt = p.heardAt
+	}
+}
+
+// Disconnected records that a stream of a peer has ended or could not be opened, and whether the peer is known to run.
+func (l *Lag) Disconnected(peer string, alive bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := l.peers[peer]
+	if !p.expected() {
+		p = &peerLag{heardAt: time.Now()}
+		l.peers[peer] = p
+	}
+	if p.alive = alive; p.connected {
 		p.connected, p.disconnectedAt = false, time.Now()
 	}
 }
@@ -80,7 +103,11 @@ func (l *Lag) Disconnected(peer string) {
 func (l *Lag) SetMerging(merging bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.merging = merging
+	if !merging {
+		l.mergingSince = time.Time{}
+	} else if l.mergingSince.IsZero() {
+		l.mergingSince = time.Now()
+	}
 }
 
 // Behind reports whether a replica with this vector is far behind a member that it reaches. For a limited time after
@@ -106,18 +133,26 @@ func (l *Lag) Behind(members *Placed, have *causal.History, since time.Time) boo
 	return unreachable > 0 && time.Since(since) < wait
 }
 
-// Stalled returns, for each reachable peer, how long a replica with this vector has received none of the writes
-// that it lacks. That is 0 if it lacks none, and during a merge.
+// Stalled returns, for each peer that is reachable or alive, how long a replica with this vector has received nothing
+// of the writes that it lacks. If no stream opens, it cannot know what it lacks, and all that time counts. The result
+// is 0 during a merge that has lasted longer than a silent stream would.
 func (l *Lag) Stalled(members *Placed, have *causal.History) map[string]time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	stalled := make(map[string]time.Duration)
+	merging := !l.mergingSince.IsZero() && time.Since(l.mergingSince) > reconnectTime
 	for _, name := range members.Peers {
-		if p := l.peers[name]; p.reachable() {
+		p := l.peers[name]
+		if !p.expected() {
+			continue
+		}
+		switch p.update(have); {
+		case !merging && p.missing > 0:
+			stalled[name] = time.Since(p.progressAt)
+		case !merging && !p.reachable():
+			stalled[name] = time.Since(p.heardAt)
+		default:
 			stalled[name] = 0
-			if p.update(have); p.missing > 0 && !l.merging {
-				stalled[name] = time.Since(p.progressAt)
-			}
 		}
 	}
 	return stalled

@@ -21,10 +21,15 @@ func TestLagWhileWritesContinue(t *testing.T) {
 		"caught up":              {applied: func(s uint64) uint64 { return min(20*s, 99+10*s) }},
 		"always far behind":      {applied: func(s uint64) uint64 { return 10 * s }, behind: true},
 		"stuck":                  {behind: true, stalled: seconds * time.Second},
-		"streams keep failing":   {event: func(l *Lag) { l.Disconnected("n2") }, behind: true, stalled: seconds * time.Second},
-		"merging":                {event: func(l *Lag) { l.SetMerging(true) }, behind: true},
-		"peer lost its writes":   {event: func(l *Lag) { l.Heard("n2", nil, nil) }},
-		"unreachable":            {event: func(l *Lag) { l.Disconnected("n2") }, pause: reconnectTime},
+		"streams keep failing":   {event: func(l *Lag) { l.Disconnected("n2", false) }, behind: true, stalled: seconds * time.Second},
+		"slow but arriving":      {event: func(l *Lag) { l.Receiving("n2") }, behind: true},
+		"merges keep failing":    {event: func(l *Lag) { l.SetMerging(false); l.SetMerging(true) }, behind: true, stalled: seconds * time.Second},
+		"streams rarely open": {
+			event: func(l *Lag) { l.Disconnected("n2", true) }, pause: reconnectTime, stalled: seconds*(time.Second+reconnectTime) + reconnectTime,
+		},
+		"merging":              {event: func(l *Lag) { l.SetMerging(true) }, behind: true},
+		"peer lost its writes": {event: func(l *Lag) { l.Heard("n2", nil, nil) }},
+		"unreachable":          {event: func(l *Lag) { l.Disconnected("n2", false) }, pause: reconnectTime},
 	} {
 		t.Run(name, func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {

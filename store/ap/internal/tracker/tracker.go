@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -82,6 +83,9 @@ var ErrStranger = errors.New("the peer is not a member of the group any more")
 
 // Tracker holds what a replica knows about the members of its group. It is safe for concurrent use.
 type Tracker struct {
+	// Progress advances when writes are committed here, or are arriving here or at a peer.
+	Progress stall.Progress
+
 	Acks    *Acks
 	Fresh   *Freshness
 	Lag     *Lag

@@ -56,6 +56,8 @@ type Config struct {
 	Manage func(ctx context.Context, id store.GroupID, r Replica)
 	// Gate returns which writes the ap replicas of a keyspace accept now.
 	Gate func(keyspace uint64) logpb.Gate
+	// Alive reports whether gossip lists a node.
+	Alive func(node string) bool
 	// Changed is called when a replica was opened, has become ready, or has another leader.
 	Changed  func()
 	Counters *Counters

@@ -103,7 +103,8 @@ func (h *Host) openReplica(id store.GroupID, k shard.Keyspace, p *pacer) (Replic
 		ManyGroupDeps: func() bool { return h.cfg.Version.Allows(clusterversion.Floor) },
 		CompactActors: func() bool { return h.cfg.Version.Allows(clusterversion.CompactActors) },
 		Gate:          func() logpb.Gate { return h.cfg.Gate(id.Keyspace) },
-		Engine:        h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id), p}, Clock: h.cfg.Clock,
+		Engine:        h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id)}, Clock: h.cfg.Clock,
+		Transfers: h.cfg.Pool.StreamTransfers, Alive: h.cfg.Alive, Pace: p.wait,
 		LogBytes: h.cfg.CausalLog, Recent: h.cfg.Recent, Rounds: &h.rounds, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 	}
 	if k.Durability == store.Memory {
@@ -158,17 +159,14 @@ func (h *Host) openCP(id store.GroupID, bootstrap []string, firstRevision uint64
 }
 
 // streams is ap.Peers for one group.
-type streams struct {
-	rpc.Peers
-	pacer *pacer
-}
+type streams struct{ rpc.Peers }
 
 func (s streams) Stream(ctx context.Context, to string) (ap.Stream, error) {
 	stream, err := s.Peers.Stream(ctx, to)
 	if err != nil {
 		return nil, err
 	}
-	return pacedStream{stream, ctx, s.pacer}, nil
+	return stream, nil
 }
 
 // PlacementOf returns the members of an ap group as its replica needs them.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
-	"github.com/dialkv/dialkv/store/ap"
 )
 
 const (
@@ -65,17 +64,4 @@ func movesForBalance(t shard.Topology, m shard.Move, node string) bool {
 	}
 	from, known := t.ByName(m.Leaving[0])
 	return known && from.State == shard.Member
-}
-
-// pacedStream is a stream from which an ap replica receives writes.
-type pacedStream struct {
-	ap.Stream
-	ctx   context.Context // of the stream
-	pacer *pacer
-}
-
-func (s pacedStream) Recv() ([]byte, error) {
-	frame, err := s.Stream.Recv()
-	s.pacer.wait(s.ctx, len(frame))
-	return frame, err
 }

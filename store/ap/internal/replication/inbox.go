@@ -1,0 +1,60 @@
+package replication
+
+import (
+	"context"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
+)
+
+// inbox collects the frames that arrive during a commit, so that the next commit takes all of them. It has a
+// capacity of one.
+type inbox chan arrivals
+
+// arrivals are consecutive frames of a stream.
+type arrivals struct {
+	frames []arrival
+	bytes  int
+	// err has ended the stream after these frames.
+	err error
+}
+
+type arrival struct {
+	*logpb.Frame
+	at time.Time
+}
+
+// frameOverhead is about how much memory a decoded frame takes beside its bytes.
+const frameOverhead = 256
+
+// fill receives frames until the stream or ctx ends. It pauses while the inbox holds frameBytes.
+func (in inbox) fill(ctx context.Context, s Stream) {
+	for {
+		b, err := s.Recv()
+		var f *logpb.Frame
+		if err == nil {
+			if f, err = decodeFrame(b); err != nil {
+				err = codec.GarbageError{Cause: err}
+			}
+		}
+		var a arrivals
+		select {
+		case a = <-in:
+		default:
+		}
+		if a.err = err; err != nil {
+			in <- a
+			return
+		}
+		a.frames, a.bytes = append(a.frames, arrival{f, time.Now()}), a.bytes+len(b)
+		in <- a
+		if a.bytes+len(a.frames)*frameOverhead >= frameBytes {
+			select {
+			case in <- arrivals{}: // a has been taken
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
