@@ -136,9 +136,9 @@ func (c *Conn) arrived(b []byte) {
 	if frame || !wasInside {
 		c.frameAt = now
 	}
-	partial := c.pieces > 1 || c.in.seen > 0
+	partial, resumed := c.pieces > 1 || c.in.seen > 0, c.pieces > 1 || wasInside
 	var pause time.Duration
-	if (wasInside || c.pieces > 1) && !c.heardAt.IsZero() {
+	if resumed && !c.heardAt.IsZero() {
 		pause = now.Sub(c.heardAt)
 	}
 	if w := c.watch; w != nil {
@@ -155,7 +155,8 @@ func (c *Conn) arrived(b []byte) {
 	if partial || receipt {
 		c.transfers.Note()
 	}
-	if announce := c.watch == nil && c.heardAt.IsZero() && c.in.blindWait > 0; announce || partial && now.Sub(c.receiptAt) >= receiptInterval {
+	announce := c.watch == nil && c.heardAt.IsZero() && c.in.blindWait > 0
+	if announce || partial && resumed && now.Sub(c.receiptAt) >= receiptInterval {
 		c.receiptAt = now
 		c.insert(c.in.receipt)
 	}

@@ -68,8 +68,10 @@ func (l *Lag) Heard(peer string, held, have *causal.History) {
 		p = &peerLag{}
 		l.peers[peer] = p
 	}
+	if p.update(have); !p.reachable() && p.alive && p.missing == 0 {
+		p.progressAt = p.heardAt // a hello alone does not end a stall
+	}
 	p.connected, p.heardAt = true, time.Now()
-	p.update(have)
 	if p.missing == 0 || !held.Covers(p.target) { // a crash may have lost a part of the target
 		p.target, p.targetAt, p.missing = held, time.Now(), held.Beyond(have)
 	}
