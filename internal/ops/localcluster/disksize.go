@@ -125,6 +125,9 @@ func (f *sizedFile) WriteAt(b []byte, offset int64) (int, error) {
 
 // Preallocate takes the space by extending the file, which must not be longer.
 func (f *sizedFile) Preallocate(offset, length int64) error {
+	if length == 0 {
+		return nil
+	}
 	_, err := f.WriteAt([]byte{0}, offset+length-1)
 	return err
 }
