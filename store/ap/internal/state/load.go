@@ -40,5 +40,6 @@ func (a *Applier) commitOwn(entries []codec.Entry) (last causal.Dot, rest []code
 		return last, entries, storageError{err}
 	}
 	a.publish()
+	a.Tracker.Progress.Note()
 	return last, entries, nil
 }
