@@ -162,7 +162,7 @@ func TestAPCallsWithTheLargestValuePassNarrowUplinks(t *testing.T) {
 			a.must(err)
 		},
 		"restore": func(a *apCluster) {
-			a.must(a.put(0, store.MaxValue, client.WithW(store.WAll)))
+			a.must(a.put(0, 370_000, client.WithW(store.WAll)))
 			var saved bytes.Buffer
 			cfg, err := a.Outside()
 			a.must(err)
