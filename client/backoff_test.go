@@ -120,6 +120,7 @@ func TestNoWaitOutlivesItsCall(t *testing.T) {
 	k := &call{operation: operation{c: c}, progress: progress{last: &store.Error{Code: store.Overloaded, RetryAfter: time.Hour}}}
 	ctx, cancel := k.c.bounded(t.Context(), time.Second)
 	defer cancel()
+	k.retryUntil, _ = ctx.Deadline()
 	if next := k.next(ctx, failure{stage: circuitsOpen}); next.again {
 		t.Errorf("it waits %v", next.delay)
 	}

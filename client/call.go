@@ -18,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -36,7 +37,9 @@ type call struct {
 	backoffs int
 	backoff  time.Duration // the last of them, as it was drawn
 
-	outOfTime bool // the deadline has left no time for the next attempt
+	// retryUntil is the deadline without its extensions, which only serve the attempt in progress. Zero is none.
+	retryUntil time.Time
+	outOfTime  bool // the deadline has left no time for the next attempt
 }
 
 // operation is what a call does, and who may do it.
@@ -79,7 +82,6 @@ type attempt struct {
 	briefWait  bool                   // see setBriefWait
 	began      time.Time
 	since      time.Time // the beginning of the wait, or its last extension
-	moved      int64     // bytes that the connection had transferred then: see transfers
 	tapped     *tap.Call // nil unless this is the client of a node and the call is observed
 }
 
@@ -96,6 +98,7 @@ func (k *call) run(ctx context.Context) (err error) {
 		defer func() { told(CallEvent{k.op, k.keyspace.Name, k.level, time.Since(began), err}) }()
 	}
 	k.progress.last = noAttempt
+	k.retryUntil, _ = ctx.Deadline()
 	if !k.hedge {
 		k.c.budget.RecordCall()
 	}
@@ -135,7 +138,7 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 	k.attempts++
 	inner, span := k.traceAttempt(ctx)
 	k.began = time.Now()
-	k.since, k.moved, k.Conn, k.Reach = k.began, 0, nil, transport.Unsent
+	k.since, k.Conn, k.Reach = k.began, nil, transport.Unsent
 	k.Wait = transport.Wait{Policy: k, Until: health.AttemptDeadline(ctx, k.began)}
 	if k.patient {
 		k.Wait.Until = k.began.Add(backupConnect) // only connecting obeys it
@@ -149,6 +152,10 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 		if k.permit.Node.LimitRoundTrip(took); k.servedLocally() {
 			k.permit.Took = took
 		}
+	}
+	if k.advanced(err) {
+		deadline.Renew(ctx)
+		k.retryUntil, _ = ctx.Deadline()
 	}
 	k.permit.Done(k.verdict(err))
 	if told := k.c.cfg.Observe.Attempt; told != nil {
@@ -173,8 +180,8 @@ func (k *call) next(ctx context.Context, f failure) decision {
 	f.untried, f.attemptsLeft = k.route.tried < len(k.route.nodes), k.progress.received < k.c.cfg.Attempts
 	f.briefWait, f.roundTrip = k.briefWait && k.route.rounds == 1, k.Wait.RoundTrip
 	f.ended, f.timeLeft = ctx.Err() != nil || k.c.pool.Closed(), math.MaxInt64
-	if deadline, ok := ctx.Deadline(); ok {
-		f.timeLeft = time.Until(deadline)
+	if !k.retryUntil.IsZero() {
+		f.timeLeft = time.Until(k.retryUntil)
 	}
 	if k.patient {
 		f.attemptsLeft = k.route.rounds == 1 || time.Since(k.route.repeatedAt) < backupPatience

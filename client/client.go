@@ -54,12 +54,14 @@ import (
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/client/internal/watch"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
@@ -104,7 +106,8 @@ type Config struct {
 	Near string
 	// Zone is the zone of the client, as in kvnode --zone. Nodes of the zone are preferred.
 	Zone string
-	// Timeout is the deadline of a call whose context has none; 2 s if zero.
+	// Timeout is the deadline of a call whose context has none. If it is zero, a call has 2 s, and
+	// more for as long as its data is moving over a slow link or to a slow disk.
 	Timeout time.Duration
 	// Attempts is the maximum number of attempts of a call; 4 if zero. Attempts at nodes that
 	// cannot be reached or do not lead do not count; the deadline ends them.
@@ -179,6 +182,9 @@ type Client struct {
 	tap    tap.Port       // of the node whose own client this is
 	local  protocol.Local // the node whose own client this is, or nil
 
+	softTimeout bool        // Config.Timeout was not set
+	pageBytes   stall.Batch // adapts the pages of scans to the link
+
 	dispatch  dispatcher
 	transport transport.Transport
 	pool      *transport.Pool
@@ -203,6 +209,7 @@ type Client struct {
 // Open returns a client. It does not wait: the first call contacts the seeds. Until Close the client
 // fetches the topology every few seconds, so that it follows a cluster whose nodes are replaced.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
+	softTimeout := cfg.Timeout == 0
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -223,15 +230,17 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{
-		cfg:    cfg,
-		tracer: newTracer(cfg.TracerProvider),
-		tap:    tap.PortOf(ctx),
-		local:  protocol.LocalOf(ctx),
-		router: route.New(cfg.routing()),
-		budget: retrybudget.New(cfg.Resilience.Budget),
-		tasks:  background.New(tracing.Apart(context.WithoutCancel(ctx))),
+		cfg:         cfg,
+		softTimeout: softTimeout,
+		tracer:      newTracer(cfg.TracerProvider),
+		tap:         tap.PortOf(ctx),
+		local:       protocol.LocalOf(ctx),
+		router:      route.New(cfg.routing()),
+		budget:      retrybudget.New(cfg.Resilience.Budget),
+		tasks:       background.New(tracing.Apart(context.WithoutCancel(ctx))),
 	}
 	connections := transport.Config{Dial: cfg.Dial, Addr: c.router.Addr, TLS: secure, Token: cfg.Token, ErrClosed: errClientClosed}
+	connections.SoftWaits = func() bool { return c.router.Topology().Version.Allows(clusterversion.ProgressReports) }
 	if c.local == nil { // the links of a node reach only its own cluster
 		connections.Cluster = c.router.Incarnation
 	}
@@ -328,37 +337,6 @@ func (c *Client) Topology(ctx context.Context) (shard.Topology, error) {
 	return cloneTopology(c.router.Topology()), nil
 }
 
-// limited returns a context with the deadline of a call: its own timeout, or the usual one if the
-// context has no deadline. Zero is none.
-func limited(ctx context.Context, timeout, usual time.Duration) (context.Context, context.CancelFunc) {
-	timed := withTimeout(ctx, timeout, usual)
-	return timed, timed.End
-}
-
-// withTimeout returns the same deadline as limited, without a timer until Done is called. The caller
-// must free the context, and must not use it afterwards.
-func withTimeout(ctx context.Context, timeout, usual time.Duration) *deadline.Context {
-	if _, ok := ctx.Deadline(); timeout == 0 && !ok {
-		timeout = usual
-	}
-	if timeout == 0 {
-		return deadline.With(ctx, time.Time{})
-	}
-	return deadline.With(ctx, time.Now().Add(timeout))
-}
-
-func (c *Client) bounded(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
-	return limited(ctx, timeout, c.cfg.Timeout)
-}
-
-// halfOfCall returns half of the timeout of a call, or of the time that ctx has left if that is less.
-func (c *Client) halfOfCall(ctx context.Context) time.Duration {
-	if deadline, ok := ctx.Deadline(); ok {
-		return min(c.cfg.Timeout, time.Until(deadline)) / 2
-	}
-	return c.cfg.Timeout / 2
-}
-
 // cloneTopology returns a copy that shares no memory with t.
 func cloneTopology(t shard.Topology) shard.Topology {
 	t.Nodes, t.Keyspaces, t.Leaders = slices.Clone(t.Nodes), slices.Clone(t.Keyspaces), maps.Clone(t.Leaders)
@@ -398,7 +376,11 @@ func (c *Client) lookUp(ctx context.Context, name string) (shard.Keyspace, error
 // it tries again until ctx ends.
 func (c *Client) contact(ctx context.Context, keyspace string) error {
 	for wait := time.Duration(0); ; {
+		began := time.Now()
 		err := c.discovery.Fetch(ctx, keyspace)
+		if err == nil && c.pool.Delays(began) {
+			deadline.Renew(ctx)
+		}
 		if err == nil || store.AsError(err).Code != store.Unavailable || errors.As(err, new(route.OtherClusterError)) {
 			return c.forCaller(ctx, err)
 		}

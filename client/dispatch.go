@@ -126,6 +126,9 @@ func (p pinned) roundTrip(ctx context.Context, x *transport.Exchange) error {
 	err := p.c.transport.RoundTrip(ctx, x)
 	if err == nil {
 		node.LimitRoundTrip(time.Since(began))
+		if x.Wait.InTransit() {
+			deadline.Renew(ctx)
+		}
 	}
 	if x.Response != nil {
 		protocol.FromSpans(ctx, x.Response.GetSpans())
@@ -337,6 +340,7 @@ func (c *Client) openStream(ctx context.Context, ks shard.Keyspace, n uint32, la
 	}
 	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
 		limit := deadline.With(ctx, k.Wait.Until)
+		limit.Soften(nil)
 		defer limit.Free()
 		return open(limit, cc)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -111,7 +112,7 @@ func (k *call) askWithEvidence(ctx context.Context) error {
 		return k.ask(ctx)
 	}
 	// No better node is known, so this ping also waits for a slow one.
-	limit, cancel := context.WithTimeout(ctx, max(health.MinWait, halfOfTimeLeft(ctx, protocol.KeepaliveTimeout)))
+	limit, cancel := deadline.WithSoft(ctx, max(health.MinWait, halfOfTimeLeft(ctx, protocol.KeepaliveTimeout)))
 	defer cancel()
 	if v, err := discovery.Ask(limit, transport.Endpoint{Node: k.Node}, ""); v != health.Answered {
 		k.Wait.Err = limit.Err()

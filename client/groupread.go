@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -220,9 +221,12 @@ func (r *groupRead) join(ctx context.Context, s *Session) (err error) {
 	key.user = protocol.UserOf(ctx)
 	f, mine := r.direct.flights.join(key, began)
 	for ; !mine; f, mine = r.direct.flights.join(key, began) {
+		stop := deadline.ExtendWhile(ctx, r.direct.c.pool.Delays)
 		select {
 		case <-f.done:
+			stop()
 		case <-ctx.Done():
+			stop()
 			return store.Expired(ctx, "an identical read").WithCall("get", r.keyspace.Name, r.group, "")
 		}
 		switch {

@@ -19,6 +19,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
@@ -300,7 +301,7 @@ func (m *Mirror) follow(ctx context.Context, n uint32) error {
 	defer w.Close()
 	for err == nil {
 		// A watch waits without end for a replica that has what it has seen.
-		timed, cancel := context.WithTimeout(ctx, silence)
+		timed, cancel := deadline.WithSoft(ctx, silence)
 		var change Change
 		if change, err = w.Next(timed); err == nil {
 			err = m.apply(n, change)

@@ -134,7 +134,7 @@ func (m *Mirror) mark(ctx context.Context, n uint32) error {
 func (m *Mirror) readMark(ctx context.Context, n uint32) (mark, error) {
 	began, session := time.Now(), &Session{isBranch: true}
 	q := position(store.WatchQuery{Prefix: m.cfg.Prefix})
-	page, err := m.k.Read(ctx, q, InGroup(n), In(session), Bounded(markBound), WithTimeout(m.k.c.cfg.Timeout))
+	page, err := m.k.Read(protocol.WithSoftTimeouts(ctx), q, InGroup(n), In(session), Bounded(markBound), WithTimeout(m.k.c.cfg.Timeout))
 	if err == nil && page.Proof.Group != m.groupID(n) {
 		err = m.replaced()
 	}

@@ -27,6 +27,8 @@ const (
 	// quickPage is the time within which a page must be fetched and consumed for a Scan to request larger
 	// ones. Slow callers keep small pages, because a node drops a view that is not read for a minute.
 	quickPage = 500 * time.Millisecond
+	// leastShare is the smallest limit in bytes for the first page of a group.
+	leastShare = 16 << 10
 )
 
 // Scan yields the items of a range in the order of their keys: those with q.Prefix, from q.Key up
@@ -241,7 +243,7 @@ func (s *scan) begin(ctx context.Context, opts []Option) (err error) {
 		s.ks, s.parts = ks, make([]*part, len(list))
 		return parallel(len(list), func(i int) (err error) {
 			p := &part{shard: list[i], turned: time.Now()}
-			p.page, err = s.k.readPage(ctx, ks, s.q, options{shard: &list[i], session: s.o.session})
+			p.page, err = s.readPage(ctx, list[i], s.q)
 			s.parts[i], p.received = p, len(p.page.Items)
 			return err
 		})
@@ -363,7 +365,7 @@ func (s *scan) awaitFetches() {
 func (s *scan) fetch(ctx context.Context, shard uint32, q store.Query) (store.Page, error) {
 	ctx, traced := s.k.begin(ctx, "scan")
 	ctx, cancel := s.k.c.bounded(ctx, s.o.timeout)
-	page, err := s.k.readPage(ctx, s.ks, q, options{shard: &shard, session: s.o.session})
+	page, err := s.readPage(ctx, shard, q)
 	if isOldGroup(err) {
 		err = cmp.Or(s.k.findSuccessor(ctx, s.ks, err), protocol.OldPosition())
 	}
@@ -373,6 +375,37 @@ func (s *scan) fetch(ctx context.Context, shard uint32, q store.Query) (store.Pa
 		return store.Page{}, s.k.explain(err)
 	}
 	return page, nil
+}
+
+// readPage reads a page whose size suits the client's link. The first pages of all groups share that size, because
+// the caller gets no item before all of them have arrived.
+func (s *scan) readPage(ctx context.Context, shard uint32, q store.Query) (store.Page, error) {
+	sizes, began := &s.k.c.pageBytes, time.Now()
+	size := sizes.Size(keyrange.MaxBytes)
+	if q.Page == "" {
+		size = max(size/len(s.parts), leastShare)
+	}
+	if size < keyrange.MaxBytes && !q.Count {
+		q.PageBytes = cmp.Or(q.PageBytes, uint32(size))
+	}
+	page, err := s.k.readPage(ctx, s.ks, q, options{shard: &shard, session: s.o.session})
+	if errors.Is(err, context.DeadlineExceeded) {
+		sizes.Failed()
+	}
+	sizes.Done(bytesOf(page.Items), time.Since(began))
+	return page, err
+}
+
+// bytesOf returns about how many bytes the items take in a page.
+func bytesOf(items []store.Item) (n int) {
+	const overhead = 32
+	for i := range items {
+		n += len(items[i].Key) + overhead
+		for _, value := range items[i].Values {
+			n += len(value)
+		}
+	}
+	return n
 }
 
 // pageRoute returns the route of a page after the first: only the node that has the state.

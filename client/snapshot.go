@@ -17,12 +17,12 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
-// snapshotTimeout bounds a save or a restore that nothing else bounds: everything that a
-// keyspace holds has to move.
+// snapshotTimeout is how long a save or a restore without a deadline may make no progress.
 const snapshotTimeout = 10 * time.Minute
 
 // chunkBytes is how much of a group goes into one message.
@@ -36,7 +36,7 @@ type Snapshot = backup.File
 // one revision, which is at least that of every write acknowledged before the call.
 // Groups are not aligned with each other. Sessions, and the changes that a watch could
 // resume from, are not in it. Without a deadline and without WithTimeout, the only option,
-// it takes ten minutes at most.
+// it fails after ten minutes without progress.
 //
 // What an error leaves in out is a beginning, which VerifySnapshot refuses. If a node
 // breaks off, another member of the group begins anew where out can be taken back, with
@@ -50,8 +50,9 @@ func (k *Keyspace) Save(ctx context.Context, out io.Writer, opts ...Option) erro
 	if err != nil {
 		return err
 	}
-	ctx, cancel := limited(ctx, o.timeout, snapshotTimeout)
-	defer cancel()
+	timed := withTimeout(ctx, o.timeout, snapshotTimeout, true)
+	defer timed.End()
+	ctx = timed
 	ks, _, err := k.savable(ctx)
 	if err != nil {
 		return k.explain(err)
@@ -111,14 +112,15 @@ type RestoredGroup struct {
 // at all. If that breaks off, the error is Unknown, and Restored holds the groups that
 // were replaced for certain; any other error says that nothing was changed. A restore may
 // be repeated. Options are FromAnywhere and WithTimeout; without that and without a
-// deadline it takes ten minutes at most.
+// deadline it fails after ten minutes without progress.
 func (k *Keyspace) Restore(ctx context.Context, in io.ReadSeeker, opts ...Option) (Restored, error) {
 	o, err := k.c.snapshotOptions(opts)
 	if err != nil {
 		return Restored{}, err
 	}
-	ctx, cancel := limited(ctx, o.timeout, snapshotTimeout)
-	defer cancel()
+	timed := withTimeout(ctx, o.timeout, snapshotTimeout, true)
+	defer timed.End()
+	ctx = timed
 	k.recorder.Untrack(k.name, "", "Restore")
 	if _, err := in.Seek(0, io.SeekStart); err != nil {
 		return Restored{}, k.explain(fileError("the snapshot cannot be read", err))
@@ -164,13 +166,23 @@ func (k *Keyspace) savable(ctx context.Context) (ks shard.Keyspace, cluster stri
 	return ks, k.c.router.Cluster(), nil
 }
 
+// forTransfer returns the context of a stream that carries a group. The node does not get a soft deadline.
+func forTransfer(ctx context.Context, cc *transport.Conn) (context.Context, context.CancelFunc) {
+	if deadline.IsSoft(ctx) {
+		ctx = deadline.Unbounded{Context: ctx}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	stop := deadline.ExtendWhile(ctx, cc.Transfers.Delays)
+	return ctx, func() { stop(); cancel() }
+}
+
 // saveGroup asks the group's members, one after the other, until one has sent all.
 func (c *Client) saveGroup(ctx context.Context, ks shard.Keyspace, n uint32, out io.Writer) error {
 	id := store.GroupID{Keyspace: ks.ID, Shard: n}
 	s := &saving{out: out}
 	k := &call{operation: operation{c: c, op: "save", keyspace: ks, group: id, repeatable: nowhere}}
 	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
-		ctx, cancel := context.WithCancel(ctx)
+		ctx, cancel := forTransfer(ctx, cc)
 		defer cancel()
 		stream, err := kvpb.NewAdminClient(cc).SaveSnapshot(ctx, &kvpb.SaveSnapshotRequest{KeyspaceId: id.Keyspace, Shard: n})
 		if err != nil {
@@ -205,6 +217,7 @@ func (s *saving) receive(stream grpc.ServerStreamingClient[kvpb.SnapshotChunk]) 
 		if err != nil {
 			return transport.AsRead(protocol.FromStatus(err))
 		}
+		deadline.Renew(stream.Context())
 		n, err := s.out.Write(chunk.GetData())
 		s.n += int64(n)
 		if err != nil {
@@ -248,7 +261,7 @@ func (c *Client) restoreGroup(ctx context.Context, ks shard.Keyspace, n uint32, 
 	var done *kvpb.RestoreSnapshotResponse
 	k := &call{operation: operation{c: c, op: "restore", keyspace: ks, group: p.id, prefersLeader: true, repeatable: nowhere}}
 	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
-		ctx, cancel := context.WithCancel(ctx)
+		ctx, cancel := forTransfer(ctx, cc)
 		defer cancel()
 		stream, err := kvpb.NewAdminClient(cc).RestoreSnapshot(ctx)
 		if err != nil {
@@ -285,6 +298,7 @@ func (p *restoring) send(stream grpc.ClientStreamingClient[kvpb.SnapshotChunk, k
 	out := writerFunc(func(b []byte) error {
 		if ended == nil {
 			ended = stream.Send(&kvpb.SnapshotChunk{Data: b})
+			deadline.Renew(stream.Context())
 		}
 		return ended
 	})

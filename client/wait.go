@@ -2,11 +2,14 @@ package client
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -22,7 +25,7 @@ func (k *call) servedLocally() bool { return k.op == "get" && !k.prefersLeader }
 // awaitsQuorum reports whether the attempt lasts as long as its node responds to pings. It waits for a majority of a
 // cp group, which another node would not reach sooner.
 func (k *call) awaitsQuorum() bool {
-	return k.repeatable == inGroup || k.prefersLeader && ledBest(k.level, k.keyspace.Mode) && !k.noMajority
+	return k.needsLeader && !k.bindsToNode() || k.prefersLeader && ledBest(k.level, k.keyspace.Mode) && !k.noMajority
 }
 
 // Begin limits how long the attempt waits for its answer.
@@ -33,7 +36,6 @@ func (k *call) Begin(ctx context.Context) {
 		k.allowForRoundTrip()
 		k.setBriefWait(ctx)
 	}
-	k.transfers() // notes what the connection has transferred so far
 	k.Wait.NodeIgnoresUntil = k.awaitsQuorum()
 	if k.bindsToNode() || k.progress.received+1 == k.c.cfg.Attempts {
 		k.Wait.Until = time.Time{} // no other attempt could use the time
@@ -106,7 +108,7 @@ const strongReadCheck = 250 * time.Millisecond
 // sends the pings for the next check.
 func (k *call) checkStrongRead() error {
 	router, need, now := k.c.router, k.need(), time.Now()
-	if leader := router.Leader(k.group); slices.Contains(k.route.nodes[k.route.tried:], leader) {
+	if leader := router.Leader(k.group); slices.Contains(k.route.nodes[k.route.tried:], leader) && !k.Wait.InTransit() {
 		if router.Evidence(leader, need) == health.Able {
 			return reportedError{&store.Error{Code: store.NotLeader, Node: k.Node, Leader: leader}}
 		}
@@ -124,7 +126,7 @@ func (k *call) checkStrongRead() error {
 
 // Extend gives the attempt more time if its data is in transit or its node is only busy.
 func (k *call) Extend(now time.Time) bool {
-	if !k.transfers() && !k.waitsForBusyNode() {
+	if !k.Wait.InTransit() && !k.waitsForBusyNode() {
 		return false
 	}
 	k.since, k.Wait.Until = now, now.Add(max(health.MaxWait, health.ShortestAttempt(k.Wait.RoundTrip)))
@@ -137,21 +139,19 @@ func (k *call) Extend(now time.Time) bool {
 // isSilent reports whether the attempt ends early, because the node has answered nobody since it
 // began. If the budget has no retry left, the call waits on.
 func (k *call) isSilent() bool {
-	return !k.permit.Node.AnsweredSince(k.began) && !k.transfers() && k.c.budget.TakeRetry(false)
+	arriving := k.Conn.Transfers.Idle(k.began) < stall.Slow
+	return !k.permit.Node.AnsweredSince(k.began) && !arriving && k.c.budget.TakeRetry(false)
 }
 
-// leastMoved is how many bytes show that an answer is arriving. What gRPC sends by itself is less.
-const leastMoved = 4 << 10
-
-// transfers reports whether the connection has transferred data since it was last asked, and so may be
-// transferring this answer, or a large request. Otherwise large values would never pass a slow link.
-func (k *call) transfers() bool {
-	if k.Conn == nil {
-		return false
+// advanced reports whether an attempt that has returned err was slow, but has completed a step of the call. A long
+// transfer that was redirected or interrupted counts too, as often as Config.Attempts allows.
+func (k *call) advanced(err error) bool {
+	took := time.Since(k.began)
+	if err == nil {
+		return (k.Request != nil || k.Wait.InTransit()) && took >= health.MinWait
 	}
-	before := k.moved
-	k.moved = k.Conn.Transferred(k.Request)
-	return k.moved-before >= leastMoved
+	return took > 2*k.c.cfg.Timeout && k.attempts < k.c.cfg.Attempts && k.Wait.InTransit() &&
+		(k.Reach != transport.Answered || errors.Is(err, store.NotLeader))
 }
 
 // waitsForBusyNode reports whether the attempt waits on for a node that answers others, and so has

@@ -8,6 +8,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -149,8 +150,14 @@ func (w *Watch) Next(ctx context.Context) (Change, error) {
 			return Change{}, outage
 		}
 		if u == nil {
+			var delayed <-chan struct{}
+			if deadline.HasSoft(ctx) {
+				delayed = w.k.c.pool.WatchDelayed.Next()
+			}
 			select {
 			case <-w.watcher.Ready():
+			case <-delayed:
+				deadline.Extend(ctx)
 			case <-ctx.Done():
 				if !w.ended() { // ctx may be that of the watch
 					return Change{}, expired(ctx, "the next change")

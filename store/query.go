@@ -37,6 +37,10 @@ type Query struct {
 	// LastPage says that the caller needs no more than Limit items. A page that has so many has no
 	// Next, and the node keeps no view for it. Nodes of earlier releases ignore it.
 	LastPage bool
+	// PageBytes, if it is not 0, lowers the size at which a page ends early from 1 MiB. A page has at least one item.
+	// On a first page it also makes the node keep the view for ten minutes between pages, because the caller's link
+	// may be slow. Nodes of earlier releases ignore it.
+	PageBytes uint32
 	// Leases reads the leases of the group in place of keys, in the order of their IDs. cp only.
 	Leases bool
 	// Siblings returns all siblings of an ap key with their dots, whatever the conflict policy

@@ -16,6 +16,8 @@ const (
 	MaxPins = 128
 	// PinIdle is how long a view is kept after its last use.
 	PinIdle = time.Minute
+	// slowIdle replaces PinIdle for a reader whose link may be slow.
+	slowIdle = 10 * time.Minute
 	// finishedIdle is how long a view is kept after Finish.
 	finishedIdle = 5 * time.Second
 )
@@ -43,6 +45,7 @@ type pin[V Pinned] struct {
 	view V
 	name uint64
 	used time.Time
+	idle time.Duration
 }
 
 // NewPins returns Pins without views.
@@ -52,12 +55,15 @@ func NewPins[V Pinned]() *Pins[V] {
 
 // Keep retains the view and returns a name for it. The caller must hold the view. Names are random,
 // so a name from before a restart finds nothing. If there are too many views, the one that was
-// unused for the longest time is closed.
-func (p *Pins[V]) Keep(view V) uint64 {
+// unused for the longest time is closed. slow keeps the view for slowIdle between two uses.
+func (p *Pins[V]) Keep(view V, slow bool) uint64 {
 	if !view.Retain() {
 		panic("engine: a view is kept by one who does not hold it")
 	}
-	v := &pin[V]{view: view, name: rand.Uint64(), used: time.Now()}
+	v := &pin[V]{view: view, name: rand.Uint64(), used: time.Now(), idle: PinIdle}
+	if slow {
+		v.idle = slowIdle
+	}
 	if out := p.in(v); out != nil {
 		out.view.Close()
 	}
@@ -96,7 +102,7 @@ func (p *Pins[V]) Take(name uint64) (view V, kept bool) {
 		return view, false
 	}
 	v := e.Value.(*pin[V])
-	if time.Since(v.used) >= PinIdle || !v.view.Retain() {
+	if time.Since(v.used) >= v.idle || !v.view.Retain() {
 		return view, false
 	}
 	v.used = time.Now()
@@ -110,7 +116,8 @@ func (p *Pins[V]) Take(name uint64) (view V, kept bool) {
 func (p *Pins[V]) Finish(name uint64) {
 	p.mu.Lock()
 	if e := p.byName[name]; e != nil {
-		e.Value.(*pin[V]).used = time.Now().Add(finishedIdle - PinIdle)
+		v := e.Value.(*pin[V])
+		v.used = time.Now().Add(finishedIdle - v.idle)
 		p.byUse.MoveToFront(e)
 	}
 	p.mu.Unlock()
@@ -139,9 +146,9 @@ func (p *Pins[V]) expire() time.Duration {
 	var over []*pin[V]
 	p.mu.Lock()
 	for e := p.byUse.Front(); e != nil; {
-		this := e
+		this, v := e, e.Value.(*pin[V])
 		e = e.Next()
-		if left := PinIdle - time.Since(this.Value.(*pin[V]).used); left > 0 {
+		if left := v.idle - time.Since(v.used); left > 0 {
 			next = min(next, left)
 		} else {
 			over = append(over, p.out(this))

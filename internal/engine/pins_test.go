@@ -21,9 +21,9 @@ func TestViewsAreGivenUpWhileOthersFinish(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		go p.Run(ctx)
-		p.Keep(new(held))
+		p.Keep(new(held), false)
 		for range 2 * PinIdle / time.Second {
-			p.Finish(p.Keep(new(held)))
+			p.Finish(p.Keep(new(held), false))
 			time.Sleep(time.Second)
 		}
 		if n, most := p.Len(), int(finishedIdle/time.Second); n > most {

@@ -110,7 +110,7 @@ func textSize(texts ...string) (size int, valid bool) {
 }
 
 func (m *readRequest) plainSize() (int, bool) {
-	scan := m.Limit != 0 || m.Prefix != "" || m.To != "" || m.Reverse || m.KeysOnly || m.Count || m.CountStep != 0 || m.Page != "" || m.LastPage || m.Leases || m.WaitNs != 0
+	scan := m.Limit != 0 || m.Prefix != "" || m.To != "" || m.Reverse || m.KeysOnly || m.Count || m.CountStep != 0 || m.Page != "" || m.LastPage || m.PageBytes != 0 || m.Leases || m.WaitNs != 0
 	size, valid := textSize(m.Keyspace, m.Key, m.Level, m.Cluster, m.User)
 	return plainOverhead + size + len(m.Token), valid && !scan && !m.Siblings && m.Trace == nil && !hasUnknown((*kvpb.ReadRequest)(m))
 }
@@ -165,7 +165,8 @@ func (m *writeRequest) appendPlain(b []byte) []byte {
 	b = wire.AppendBytes(b, 24, m.Field)
 	b = wire.AppendBytes(b, 26, m.Cluster)
 	b = wire.AppendBytes(b, 27, m.User)
-	return wire.AppendUint(b, 28, uint64(m.SessionWaitNs))
+	b = wire.AppendUint(b, 28, uint64(m.SessionWaitNs))
+	return wire.AppendUint(b, 33, uint64(m.WaitNs))
 }
 
 func (m *writeRequest) parsePlain(b []byte) bool {
@@ -175,7 +176,7 @@ func (m *writeRequest) parsePlain(b []byte) bool {
 		Value: r.Copy(6), Token: r.Copy(8), Context: r.Copy(9), Blind: r.Bool(10), W: r.Name(11),
 		Session: r.Uint(12), Number: r.Uint(13), Lowest: r.Uint(14), Retry: r.Bool(15),
 		TtlNs: int64(r.Uint(17)), Lease: r.Uint(18), Field: r.Text(24), Cluster: r.Name(26), User: r.Name(27),
-		SessionWaitNs: int64(r.Uint(28)),
+		SessionWaitNs: int64(r.Uint(28)), WaitNs: int64(r.Uint(33)),
 	}
 	return r.Done()
 }

@@ -115,6 +115,7 @@ func SetQuery(m *kvpb.ReadRequest, q *store.Query) {
 		CountStep: q.CountStep,
 		Page:      q.Page,
 		LastPage:  q.LastPage,
+		PageBytes: q.PageBytes,
 		Leases:    q.Leases,
 	}
 }
@@ -139,6 +140,7 @@ func FromQuery(r *kvpb.ReadRequest) (store.Query, error) {
 		CountStep: r.GetCountStep(),
 		Page:      r.GetPage(),
 		LastPage:  r.GetLastPage(),
+		PageBytes: r.GetPageBytes(),
 		Leases:    r.GetLeases(),
 	}, nil
 }

@@ -2,6 +2,7 @@ package scan
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 
@@ -9,9 +10,9 @@ import (
 )
 
 const (
-	// maxPage is the size in bytes at which a page ends early, with Next set. A page has at least
+	// MaxBytes is the size in bytes at which a page ends early, with Next set. A page has at least
 	// one item, whatever its size.
-	maxPage = 1 << 20
+	MaxBytes = 1 << 20
 	// maxChunk is the size in bytes of the largest allocation that several keys or values share.
 	maxChunk = 8 << 10
 )
@@ -20,13 +21,13 @@ const (
 // "" if there is no next page. add may keep the key, but not the row.
 func Page(q store.Query, rows Rows, add func(c *Collector, key string, row []byte) error) (page store.Page, next string, err error) {
 	c := &Collector{limit: q.Limit}
-	size, last := 0, ""
+	size, last, most := 0, "", int(min(cmp.Or(q.PageBytes, MaxBytes), MaxBytes))
 	for name, row := range rows(&err) {
 		key := c.copyKey(name)
 		if size += len(key); !q.KeysOnly {
 			size += len(row)
 		}
-		if n := len(c.items) + len(c.leases); n == q.Limit || n > 0 && size > maxPage {
+		if n := len(c.items) + len(c.leases); n == q.Limit || n > 0 && size > most {
 			if next = last; !q.Reverse {
 				next = key
 			}

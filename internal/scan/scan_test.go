@@ -104,9 +104,9 @@ func TestPageEnds(t *testing.T) {
 	}{
 		"at the last key":              {store.Query{Limit: 10}, numbered(10, 1), 10, ""},
 		"at the limit":                 {store.Query{Limit: 4}, numbered(10, 1), 4, "k000004"},
-		"at its size":                  {store.Query{Limit: 10}, numbered(10, maxPage/3), 2, "k000002"},
-		"after one item of any size":   {store.Query{Limit: 10}, numbered(2, 2*maxPage), 1, "k000001"},
-		"keys only: not at their size": {store.Query{Limit: 10, KeysOnly: true}, numbered(10, maxPage), 10, ""},
+		"at its size":                  {store.Query{Limit: 10}, numbered(10, MaxBytes/3), 2, "k000002"},
+		"after one item of any size":   {store.Query{Limit: 10}, numbered(2, 2*MaxBytes), 1, "k000001"},
+		"keys only: not at their size": {store.Query{Limit: 10, KeysOnly: true}, numbered(10, MaxBytes), 10, ""},
 		"descending: with its last":    {store.Query{Limit: 4, Reverse: true}, numbered(10, 1), 4, "k000003"},
 	} {
 		page, next, err := Page(c.query, c.rows, add)

@@ -76,7 +76,7 @@ func (r *Replica) count(ctx context.Context, v *state.View, step uint32, keys sc
 // the next page.
 func (r *Replica) keep(v *state.View, q store.Query, more string, proof store.Proof, taken time.Time) string {
 	proof.Waited, proof.WaitedFor = 0, "" // later pages wait for nothing
-	name := r.pins.Keep(pinned{r.views, v, proof, taken})
+	name := r.pins.Keep(pinned{r.views, v, proof, taken}, q.PageBytes > 0)
 	return token.Page{Node: r.cfg.Node, View: name, Query: token.QueryOf(r.cfg.Group, q), Key: more}.Encode()
 }
 

@@ -346,7 +346,7 @@ func (s *scans) page(ctx context.Context, q store.Query, v readView, from token.
 	}
 	if q.Page == "" {
 		v.waited, v.waitedFor = 0, "" // later pages wait for nothing
-		from = token.Page{Node: s.node, View: s.pins.Keep(v), Query: token.QueryOf(s.id, q)}
+		from = token.Page{Node: s.node, View: s.pins.Keep(v, q.PageBytes > 0), Query: token.QueryOf(s.id, q)}
 	}
 	from.Key = more
 	page.Next = from.Encode()

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 )
 
 // An attempt may take at least MinWait, so that a slow node can answer, and at most MaxWait, so that
@@ -24,9 +26,10 @@ func AttemptDeadline(ctx context.Context, now time.Time) time.Time {
 	return now.Add(part)
 }
 
-// WithAttemptDeadline returns a context that ends at the AttemptDeadline.
+// WithAttemptDeadline returns a context with the AttemptDeadline as a soft deadline.
 func WithAttemptDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithDeadline(ctx, AttemptDeadline(ctx, time.Now()))
+	now := time.Now()
+	return deadline.WithSoft(ctx, AttemptDeadline(ctx, now).Sub(now))
 }
 
 // VerdictOf returns the verdict on a node that has not answered since began. ended is the reason

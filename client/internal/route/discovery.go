@@ -83,7 +83,10 @@ func (d *Discovery) Fetch(ctx context.Context, keyspace string) (err error) {
 		defer func() { tracing.End(span, err) }()
 	}
 	asked := time.Now()
-	if !deadline.Acquire(ctx, d.fetching) {
+	stop := deadline.ExtendWhile(ctx, d.pool.Delays)
+	acquired := deadline.Acquire(ctx, d.fetching)
+	stop()
+	if !acquired {
 		return store.Expired(ctx, "the topology")
 	}
 	defer func() { <-d.fetching }()
@@ -147,7 +150,7 @@ func (d *Discovery) RenewSoon(ctx context.Context) {
 	}
 	if !d.tasks.TryGo(func() {
 		defer d.renewing.Store(false)
-		ctx, cancel := context.WithTimeout(tracing.Apart(context.WithoutCancel(ctx)), health.MaxWait)
+		ctx, cancel := deadline.WithSoft(tracing.Apart(context.WithoutCancel(ctx)), health.MaxWait)
 		defer cancel()
 		_ = d.Fetch(ctx, "") // on failure the old topology remains in use
 	}) {
@@ -190,7 +193,7 @@ func (d *Discovery) Stop() {
 // also starts the survey, because the node that it asks may be cut off from the changes.
 func (d *Discovery) refresh() {
 	defer d.ScheduleRefresh()
-	ctx, cancel := context.WithTimeout(d.tasks.Context(), refreshTimeout)
+	ctx, cancel := deadline.WithSoft(d.tasks.Context(), refreshTimeout)
 	defer cancel()
 	if _, fetched := d.router.lastFetch(); time.Since(fetched) > fresh && d.Fetch(ctx, "") != nil {
 		return // the old topology remains in use
@@ -244,7 +247,10 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 	} else if err != nil {
 		return health.TimedOut, transport.AsRead(err)
 	}
-	took := time.Since(began)
+	took, delayed := time.Since(began), cc.Transfers.Delays(began)
+	if delayed { // the time says nothing about the distance
+		took = -1
+	}
 	t, err := protocol.FromTopologyUpdate(response, known)
 	if err != nil {
 		return health.Answered, err
@@ -259,7 +265,7 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 	d.takeover.reset()
 	report := health.Report{NotServing: groupSet(response.GetNotServing()), NoMajority: groupSet(response.GetNoMajority())}
 	d.router.noteReport(cmp.Or(e.Node, t.Node), t.Leaders, report, took)
-	if keyspace == "" { // otherwise the node may have asked others, which takes longer
+	if keyspace == "" && !delayed { // with a keyspace the node may have asked others, which takes longer
 		d.router.noteRoundTrip(t.Node, took)
 	}
 	if e.Seed != "" && d.router.Addr(t.Node) != "" {
@@ -322,7 +328,7 @@ func (d *Discovery) Probe(ctx context.Context, due []string) {
 }
 
 func (d *Discovery) probeOnce(ctx context.Context, node string) health.Verdict {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), health.ShortestAttempt(d.router.Node(node).RoundTrip()))
+	ctx, cancel := deadline.WithSoft(context.WithoutCancel(ctx), health.ShortestAttempt(d.router.Node(node).RoundTrip()))
 	defer cancel()
 	v, _ := d.Ask(ctx, transport.Endpoint{Node: node}, "")
 	return v

@@ -6,6 +6,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -105,7 +106,7 @@ func (d *Discovery) Ping(node string) time.Time {
 	}
 	end := func(silent bool) { n.EndPing(silent); d.pinged.All() }
 	if !d.tasks.TryGo(func() {
-		ctx, cancel := context.WithTimeout(d.tasks.Context(), health.MaxWait)
+		ctx, cancel := deadline.WithSoft(d.tasks.Context(), health.MaxWait)
 		defer cancel()
 		v, err := d.Ask(ctx, transport.Endpoint{Node: node}, "")
 		end(v != health.Answered && store.AsError(err).Retryable() && !d.tasks.Closed() && !n.AnsweredSince(began))

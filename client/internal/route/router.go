@@ -162,6 +162,7 @@ func (r *Router) learn(t shard.Topology) error {
 
 // noteReport records what a node has said about itself: which groups it leads, and in which it reaches no majority.
 // That replaces what other nodes have said about it. took is the duration of the request.
+// took is negative if the round trip is unknown.
 func (r *Router) noteReport(node string, leaders map[store.GroupID]string, report health.Report, took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -175,7 +176,9 @@ func (r *Router) noteReport(node string, leaders map[store.GroupID]string, repor
 			r.leaders[group] = node
 		}
 	}
-	r.state(node).SetRoundTrip(took)
+	if took >= 0 {
+		r.state(node).SetRoundTrip(took)
+	}
 	r.state(node).NoteReport(report)
 }
 

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -18,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
@@ -29,13 +29,14 @@ import (
 // Conn is a connection to a node, with the stream that its reads and writes share.
 type Conn struct {
 	*grpc.ClientConn
+	Transfers liveconn.Transfers
+
+	pool    *Pool
 	tcp     bool                     // no Config.Dial: a seed is the address of a socket
 	addr    func(node string) string // Config.Addr
 	to      atomic.Pointer[Endpoint] // the endpoint to dial
 	failure atomic.Pointer[error]    // of the last dial
 	unready atomic.Pointer[error]    // why the last Pool.Ready has failed; nil if it has not
-	sent    atomic.Int64             // bytes
-	read    atomic.Int64             // bytes
 
 	stream  atomic.Pointer[multiplex.Stream] // the last that was opened; nil before the first
 	opening chan struct{}                    // held while a stream is opened
@@ -96,12 +97,33 @@ func (cc *Conn) Unreachable(cause error) error {
 	return out
 }
 
-// Transferred returns a count of bytes that grows while the request, or any answer, is in transit.
-func (cc *Conn) Transferred(request proto.Message) int64 {
-	if r, ok := request.(*kvpb.WriteRequest); ok && large(r) { // small ones pass at once, also to a dead node
-		return cc.read.Load() + cc.sent.Load()
+// setWait puts the node's time into a request, and reports whether that replaces the deadline of ctx. It does so for
+// a soft deadline: the time then starts when the request has arrived, and the node may extend it.
+func (cc *Conn) setWait(ctx context.Context, w *Wait, request proto.Message) (soft bool) {
+	allowed := cc.pool.cfg.SoftWaits
+	soft = deadline.IsSoft(ctx) && allowed != nil && allowed()
+	switch r := request.(type) {
+	case *kvpb.ReadRequest:
+		r.WaitNs = w.nodeWait(ctx)
+	case *kvpb.WriteRequest:
+		if r.WaitNs = 0; soft {
+			r.WaitNs = w.nodeWait(ctx)
+		}
 	}
-	return cc.read.Load()
+	return soft
+}
+
+// forUnary prepares a read or a write for a unary call, and returns the context of that call. It ends with ctx, but
+// gRPC sends the node an earlier deadline, or none.
+func (cc *Conn) forUnary(ctx context.Context, w *Wait, method string, request proto.Message) context.Context {
+	end, ok := ctx.Deadline()
+	if cc.setWait(ctx, w, request) || !ok {
+		return deadline.Unbounded{Context: ctx}
+	}
+	if method == kvpb.KV_Read_FullMethodName { // WaitNs has the earlier deadline
+		return ctx
+	}
+	return earlyDeadline{ctx, w.beforeRoundTrip(end)}
 }
 
 // maxShared is how many bytes of a write may go through the shared stream: as many as
@@ -129,13 +151,14 @@ func (cc *Conn) exchange(ctx context.Context, w *Wait, request proto.Message, re
 	switch r := request.(type) {
 	case *kvpb.ReadRequest:
 		if largePage(r) {
-			return cc.readAlone(ctx, w, r, response)
+			return cc.exchangeAlone(ctx, w, kvpb.KV_Read_FullMethodName, r, response)
 		}
 	case *kvpb.WriteRequest:
 		ask, want = protocol.WriteAsked, protocol.WriteAnswered
 		if large(r) {
 			return cc.exchangeAlone(ctx, w, kvpb.KV_Write_FullMethodName, r, response)
 		}
+		cc.setWait(ctx, w, r)
 	}
 	message, err := protocol.Seal(ask, request)
 	if err != nil {
@@ -167,27 +190,15 @@ func (cc *Conn) exchange(ctx context.Context, w *Wait, request proto.Message, re
 		return Unanswered, protocol.FromStatus(err)
 	}
 	if r, ok := request.(*kvpb.ReadRequest); ok && response.GetError().GetCode() == string(store.TooLarge) {
-		return cc.readAlone(ctx, w, r, response) // the siblings of a key may be too large for the stream
+		return cc.exchangeAlone(ctx, w, kvpb.KV_Read_FullMethodName, r, response) // the siblings of a key may be too large for the stream
 	}
 	return Answered, nil
-}
-
-// readAlone sends a read as a unary call.
-func (cc *Conn) readAlone(ctx context.Context, w *Wait, r *kvpb.ReadRequest, response Response) (Reach, error) {
-	if at := w.nodeDeadline(ctx); !at.IsZero() {
-		r.WaitNs = int64(max(time.Until(at), 1))
-		defer func() { r.WaitNs = 0 }() // it is the time of this attempt only
-	}
-	return cc.exchangeAlone(ctx, w, kvpb.KV_Read_FullMethodName, r, response)
 }
 
 // exchangeAlone is exchange by a unary call.
 func (cc *Conn) exchangeAlone(ctx context.Context, w *Wait, method string, request proto.Message, response protocol.Message) (Reach, error) {
 	w.Err = nil
-	ctx, end := w.watched(ctx)
-	if method == kvpb.KV_Write_FullMethodName { // a read carries the node's deadline as WaitNs
-		ctx = w.forUnary(ctx)
-	}
+	ctx, end := w.watched(ctx, cc.forUnary(ctx, w, method, request))
 	came, err := cc.Unary(ctx, method, request, response)
 	ended := ctx.Err()
 	end()
@@ -203,11 +214,13 @@ func (cc *Conn) exchangeAlone(ctx context.Context, w *Wait, method string, reque
 }
 
 // Unary makes one unary call. Unlike the generated stubs it reports whether the request was sent: if
-// no stream can be opened, because the connection has just broken, it was not.
+// no stream can be opened, because the connection has just broken, it was not. It extends the soft
+// deadlines of ctx while the connection is busy with a transfer.
 func (cc *Conn) Unary(ctx context.Context, method string, request proto.Message, response protocol.Message) (Reach, error) {
 	if err := protocol.CheckSize(request); err != nil {
 		return Unsent, err
 	}
+	defer deadline.ExtendWhile(ctx, cc.Transfers.Delays)()
 	stream, err := cc.NewStream(ctx, &grpc.StreamDesc{}, method)
 	if err != nil {
 		return Unsent, cc.Unreachable(err)

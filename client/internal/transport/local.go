@@ -8,7 +8,9 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/store"
 )
 
 // Local calls the node in whose process the client runs as a function, and uses another transport for
@@ -31,7 +33,7 @@ func (l *Local) RoundTrip(ctx context.Context, x *Exchange) error {
 	if x.Node != l.node.Node() || x.Request == nil {
 		return l.others.RoundTrip(ctx, x)
 	}
-	x.Wait.begin(ctx)
+	x.Wait.begin(ctx, nil)
 	at := x.Wait.nodeDeadline(ctx)
 	if now := time.Now(); !at.IsZero() {
 		at = now.Add(protocol.AnswerWithin(at.Sub(now)))
@@ -39,10 +41,18 @@ func (l *Local) RoundTrip(ctx context.Context, x *Exchange) error {
 	limited := deadline.With(ctx, at)
 	defer limited.Free()
 	if r, ok := x.Request.(*kvpb.WriteRequest); ok {
+		if deadline.IsSoft(ctx) {
+			limited.Soften(nil)
+		}
 		x.Reach, x.Response = Answered, l.node.Write(limited, r)
 		return nil
 	}
 	r := x.Request.(*kvpb.ReadRequest)
+	if r.GetLevel() == store.Quorum.String() { // it fetches the value from other replicas
+		fetch := new(liveconn.Transfers)
+		x.Wait.transfers = fetch
+		limited.Soften(func(context.Context) { fetch.Note() })
+	}
 	came := make(chan *protocol.ReadAnswer, 1)
 	l.run(func() { came <- l.node.Read(limited, r) }) // the disk may hang
 	for x.Wait.Err == nil {

@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc/connectivity"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -30,11 +32,15 @@ type Config struct {
 	Token     string                                                         // or ""
 	Cluster   func() shard.Incarnation                                       // for which calls are meant; nil: any
 	ErrClosed error                                                          // the cause of errors after Close
+	// SoftWaits reports whether all nodes know the field wait_ns of writes and of the Front service. It may be nil.
+	SoftWaits func() bool
 }
 
 // Pool holds one connection for each endpoint that was called.
 type Pool struct {
 	cfg Config
+	// WatchDelayed is signaled at each deadline.Poll while the next message of a watch waits for a slow transfer.
+	WatchDelayed wake.Broadcast
 
 	mu     sync.Mutex
 	open   map[Endpoint]*Conn
@@ -54,7 +60,7 @@ func (p *Pool) get(e Endpoint) (*Conn, error) {
 	if cc := p.open[e]; cc != nil {
 		return cc, nil
 	}
-	cc := &Conn{tcp: p.cfg.Dial == nil, addr: p.cfg.Addr, opening: make(chan struct{}, 1)}
+	cc := &Conn{pool: p, tcp: p.cfg.Dial == nil, addr: p.cfg.Addr, opening: make(chan struct{}, 1)}
 	cc.to.Store(&e)
 	var err error
 	cc.ClientConn, err = protocol.DialMember(e.String(), p.memberOf(cc), func(ctx context.Context, _ string) (net.Conn, error) {
@@ -64,7 +70,7 @@ func (p *Pool) get(e Endpoint) (*Conn, error) {
 			return nil, err
 		}
 		return wire{raw, cc}, nil
-	}, protocol.WithToken(p.cfg.Token), protocol.WithIncarnation(p.cfg.Cluster))
+	}, protocol.WithToken(p.cfg.Token), protocol.WithIncarnation(p.cfg.Cluster), protocol.WithTransfers(&cc.Transfers))
 	if err != nil {
 		return nil, &store.Error{Code: store.Invalid, Msg: "the address " + e.String() + " cannot be dialled", Cause: err}
 	}
@@ -160,11 +166,7 @@ func (p *Pool) connect(ctx context.Context, e Endpoint) (net.Conn, error) {
 	if dial == nil {
 		dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
 			var d net.Dialer
-			raw, err := d.DialContext(ctx, "tcp", addr)
-			if err == nil {
-				setUserTimeout(raw, protocol.KeepaliveTimeout)
-			}
-			return raw, err
+			return d.DialContext(ctx, "tcp", addr)
 		}
 	}
 	raw, err := dial(ctx, e.Node, addr)
@@ -174,7 +176,7 @@ func (p *Pool) connect(ctx context.Context, e Endpoint) (net.Conn, error) {
 	return certs.Secure(ctx, raw, p.cfg.TLS(), e.Node)
 }
 
-// wire counts the bytes of a connection. It also notes why a node has refused the certificate of this
+// wire is the socket of a Conn. It notes why a node has refused the certificate of this
 // client: the node says so only after the handshake, and gRPC does not pass that on.
 type wire struct {
 	net.Conn
@@ -183,17 +185,38 @@ type wire struct {
 
 func (w wire) Read(b []byte) (int, error) {
 	n, err := w.Conn.Read(b)
-	w.cc.read.Add(int64(n))
 	if err != nil && certs.Refused(err) {
 		w.cc.failure.Store(&err)
 	}
 	return n, err
 }
 
+// A write of at least bulkWrite bytes that takes blockedWrite has waited for the other end to accept data.
+const bulkWrite, blockedWrite = 16 << 10, 20 * time.Millisecond
+
+// Write notes the progress of an upload even without receipts, which earlier releases and gRPC proxies do not send.
 func (w wire) Write(b []byte) (int, error) {
+	began := time.Now()
 	n, err := w.Conn.Write(b)
-	w.cc.sent.Add(int64(n))
+	if n >= bulkWrite && time.Since(began) >= blockedWrite {
+		w.cc.Transfers.Note()
+	}
 	return n, err
+}
+
+// NetConn lets package liveconn see the bytes below TLS.
+func (w wire) NetConn() net.Conn { return w.Conn }
+
+// Delays is liveconn.Transfers.Delays for any connection. It serves callers that wait for another call.
+func (p *Pool) Delays(began time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, cc := range p.open {
+		if cc.Transfers.Delays(began) {
+			return true
+		}
+	}
+	return false
 }
 
 // ErrNoNode is the reason when a dial succeeds and no connection is established.

@@ -82,7 +82,7 @@ func (p *Pool) connectFor(ctx context.Context, x *Exchange) (err error) {
 			return err
 		}
 	}
-	x.Wait.begin(ctx)
+	x.Wait.begin(ctx, &x.Conn.Transfers)
 	return nil
 }
 
@@ -99,7 +99,7 @@ func (f Front) RoundTrip(ctx context.Context, x *Exchange) (err error) {
 		method = kvpb.Front_Write_FullMethodName
 	}
 	if err = f.Pool.connectFor(ctx, x); err == nil {
-		x.Reach, err = x.Conn.Unary(x.Wait.forUnary(ctx), method, x.Request, x.Response)
+		x.Reach, err = x.Conn.Unary(x.Conn.forUnary(ctx, &x.Wait, method, x.Request), method, x.Request, x.Response)
 	}
 	return err
 }

@@ -90,7 +90,7 @@ func TestWaitDoesNotSpinOnAnOverdueContext(t *testing.T) {
 			if calls++; calls == 100 {
 				cancel()
 			}
-		}})
+		}}, ctx)
 		time.Sleep(time.Second)
 		end()
 		if calls >= 100 {

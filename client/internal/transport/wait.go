@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
@@ -19,6 +21,10 @@ type Wait struct {
 	NodeIgnoresUntil bool
 	RoundTrip        time.Duration // to the node; zero if it is unknown
 	Err              error         // why the wait ended without an answer: of package context, or of Policy.Late
+
+	// transfers shows whether the exchange advances. Check looks at it at pollAt.
+	transfers     *liveconn.Transfers
+	began, pollAt time.Time
 }
 
 // Policy decides how long an exchange waits. Its methods may change Until and LateAt.
@@ -31,7 +37,14 @@ type Policy interface {
 	Extend(now time.Time) bool
 }
 
-func (w *Wait) begin(ctx context.Context) {
+// InTransit reports whether the exchange is late because data is moving: on its connection, or between the nodes.
+func (w *Wait) InTransit() bool { return w.transfers != nil && w.transfers.Delays(w.began) }
+
+func (w *Wait) begin(ctx context.Context, transfers *liveconn.Transfers) {
+	w.transfers, w.began = transfers, time.Now()
+	if transfers != nil {
+		w.pollAt = w.began.Add(deadline.Poll)
+	}
 	if w.Policy != nil {
 		w.Policy.Begin(ctx)
 	}
@@ -65,12 +78,12 @@ func (w *Wait) beforeRoundTrip(end time.Time) time.Time {
 	return end.Add(-min(w.RoundTrip, max(time.Until(end), 0)/8*7))
 }
 
-// forUnary returns the context of a unary call. It ends with ctx, but gRPC sends the node an earlier deadline.
-func (w *Wait) forUnary(ctx context.Context) context.Context {
-	if end, ok := ctx.Deadline(); ok {
-		return earlyDeadline{ctx, w.beforeRoundTrip(end)}
+// nodeWait returns the nanoseconds until nodeDeadline, or 0 if there is none.
+func (w *Wait) nodeWait(ctx context.Context) int64 {
+	if at := w.nodeDeadline(ctx); !at.IsZero() {
+		return int64(max(time.Until(at), 1))
 	}
-	return ctx
+	return 0
 }
 
 // earlyDeadline is a context that reports a deadline before its real one.
@@ -81,17 +94,14 @@ type earlyDeadline struct {
 
 func (c earlyDeadline) Deadline() (time.Time, bool) { return c.at, true }
 
-// watched returns a context that ends when Check says so. The caller must call end before it uses w
-// again.
-func (w *Wait) watched(ctx context.Context) (_ context.Context, end func()) {
-	ctx, cancel := context.WithCancel(ctx)
+// watched returns a child of call, which is derived from ctx, that ends when Check says so. The caller must call
+// end before it uses w again.
+func (w *Wait) watched(ctx, call context.Context) (_ context.Context, end func()) {
+	call, cancel := context.WithCancel(call)
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		for at := w.Due(ctx); !at.IsZero(); at = w.Due(ctx) {
-			if end, ok := ctx.Deadline(); ok && !at.Before(end) {
-				return // ctx ends by itself, but its timer may fire late, and this loop would spin until then
-			}
-			if sleep.For(ctx, time.Until(at)) != nil {
+			if sleep.For(call, time.Until(at)) != nil {
 				return
 			}
 			if w.Err = w.Check(ctx); w.Err != nil {
@@ -100,14 +110,16 @@ func (w *Wait) watched(ctx context.Context) (_ context.Context, end func()) {
 			}
 		}
 	})
-	return ctx, func() { cancel(); watching.Wait() }
+	return call, func() { cancel(); watching.Wait() }
 }
 
 // Due returns when Check must be called next; zero: never.
 func (w *Wait) Due(ctx context.Context) time.Time {
 	at := w.deadline(ctx)
-	if !w.LateAt.IsZero() && (at.IsZero() || w.LateAt.Before(at)) {
-		return w.LateAt
+	for _, other := range [...]time.Time{w.LateAt, w.pollAt} {
+		if !other.IsZero() && (at.IsZero() || other.Before(at)) {
+			at = other
+		}
 	}
 	return at
 }
@@ -118,6 +130,12 @@ func (w *Wait) Check(ctx context.Context) error {
 		return err
 	}
 	now := time.Now()
+	if w.transfers != nil {
+		w.pollAt = now.Add(deadline.Poll)
+	}
+	if w.InTransit() {
+		deadline.Extend(ctx)
+	}
 	if end, ok := ctx.Deadline(); ok && !now.Before(end) {
 		return context.DeadlineExceeded // the timer of ctx may fire late
 	}

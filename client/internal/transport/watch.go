@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -11,12 +12,16 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
 // WatchSilence is how long a stream may be silent before it ends. A node without changes sends a
-// progress notice every second.
+// progress notice every second. The stream lasts longer while its connection is busy with a transfer.
 const WatchSilence = 5 * time.Second
+
+// watchLate is the silence after which a progress notice is overdue.
+const watchLate = 2 * time.Second
 
 var watchDesc = grpc.StreamDesc{StreamName: "Watch", ServerStreams: true}
 
@@ -24,7 +29,40 @@ var watchDesc = grpc.StreamDesc{StreamName: "Watch", ServerStreams: true}
 type stream struct {
 	grpc.ClientStream
 	Close context.CancelFunc // ends the stream
-	quiet *time.Timer
+	Conn  *Conn
+
+	mu    sync.Mutex
+	quiet *time.Timer // calls checkSilence
+	// since is when the wait for the next message began. It is zero while nobody waits.
+	since time.Time
+}
+
+// setWaiting starts or stops the wait for a message.
+func (s *stream) setWaiting(waiting bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if waiting {
+		s.since = time.Now()
+		s.quiet.Reset(watchLate)
+	} else {
+		s.since = time.Time{}
+		s.quiet.Stop()
+	}
+}
+
+func (s *stream) checkSilence() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.since.IsZero():
+		return
+	case s.Conn.Transfers.Delays(s.since):
+		s.Conn.pool.WatchDelayed.All()
+	case time.Since(s.since) >= WatchSilence:
+		s.Close()
+		return
+	}
+	s.quiet.Reset(deadline.Poll)
 }
 
 // open opens the stream and calls begin, which exchanges the first messages. ctx limits that, and life the
@@ -37,7 +75,8 @@ func (s *stream) open(life, ctx context.Context, cc *Conn, desc *grpc.StreamDesc
 		end()
 		return Unsent, cc.Unreachable(err)
 	}
-	*s = stream{ClientStream: raw, Close: end, quiet: time.AfterFunc(WatchSilence, end)}
+	s.ClientStream, s.Close, s.Conn, s.quiet = raw, end, cc, time.AfterFunc(watchLate, s.checkSilence)
+	defer deadline.ExtendWhile(ctx, cc.Transfers.Delays)()
 	came, err := begin()
 	if !inTime() && err == nil {
 		err = store.Expired(ctx, "the watch to begin")
@@ -57,8 +96,8 @@ func (s *stream) exchange(request, response proto.Message) error {
 }
 
 func (s *stream) receive(m proto.Message) error {
-	s.quiet.Reset(WatchSilence)
-	defer s.quiet.Stop()
+	s.setWaiting(true)
+	defer s.setWaiting(false)
 	switch err := s.RecvMsg(m); {
 	case errors.Is(err, io.EOF):
 		return &store.Error{Code: store.Unavailable, Op: "watch", Msg: "the node closed the watch without giving a reason"}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/client/internal/transport"
@@ -12,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -29,9 +31,10 @@ var errStranded = &store.Error{Code: store.Canceled, Msg: "no reachable replica 
 // feed is one stream for the watchers of a group that keep up. They have one position, so they share each
 // change, each progress notice, and the move to another node.
 type feed struct {
-	cfg   *Config
-	ks    shard.Keyspace
-	group store.GroupID
+	cfg    *Config
+	ks     shard.Keyspace
+	group  store.GroupID
+	stream atomic.Pointer[transport.FeedStream] // the latest; nil before the first
 
 	mu            sync.Mutex
 	down          bool                          // it has lost its stream or is ending, and takes no subscriptions
@@ -96,7 +99,7 @@ func (f *feed) run(life context.Context) {
 		}
 		return err
 	}
-	ctx, cancel := context.WithTimeout(life, f.cfg.Timeout)
+	ctx, cancel := deadline.WithSoft(life, f.cfg.Timeout)
 	err := connect(ctx)
 	cancel()
 	retry := reconnector{cfg: f.cfg, keyspace: f.ks.Name, group: f.group, report: f.setOutage}
@@ -114,6 +117,12 @@ func (f *feed) run(life context.Context) {
 	for _, s := range f.subscriptions {
 		f.evict(s, err)
 	}
+}
+
+// delays reports whether a request that began at the given time waits for a transfer on the feed's connection.
+func (f *feed) delays(began time.Time) bool {
+	s := f.stream.Load()
+	return s != nil && s.Conn.Transfers.Delays(began)
 }
 
 // openRequest returns the first request of a stream: the position of the feed, and the joined subscriptions.
@@ -198,6 +207,7 @@ func (f *feed) sendRequests(stream *transport.FeedStream) {
 // readStream delivers the messages of a stream, which it closes, and runs sendRequests meanwhile. It returns the
 // error that has ended the stream.
 func (f *feed) readStream(stream *transport.FeedStream, retry *reconnector) error {
+	f.stream.Store(stream)
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	defer stream.Close()

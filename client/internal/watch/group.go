@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -135,7 +136,7 @@ func (g *groupWatcher) subscribe(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, g.manager.cfg.Client.JoinTimeout(ctx))
+	ctx, cancel := deadline.WithSoft(ctx, g.manager.cfg.Client.JoinTimeout(ctx))
 	defer cancel()
 	g.subscription = g.manager.subscribe(ctx, g.ks, r, g.inbox, g.checkpoint)
 	if g.subscription == nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -87,7 +88,8 @@ func (m *Manager) subscribe(ctx context.Context, ks shard.Keyspace, r *kvpb.Watc
 	defer tracing.End(span, nil)
 
 	s := newSubscription(keyindex.RangeOf(protocol.FromWatch(r)), in, p)
-	m.addToFeed(ks, key, s, &kvpb.FeedJoin{Watch: r, Trace: traceContext})
+	f := m.addToFeed(ks, key, s, &kvpb.FeedJoin{Watch: r, Trace: traceContext})
+	defer deadline.ExtendWhile(ctx, f.delays)() // the response has the changes that the watch has missed
 	select {
 	case <-ctx.Done():
 	case <-m.cfg.Tasks.Context().Done():
@@ -99,13 +101,13 @@ func (m *Manager) subscribe(ctx context.Context, ks shard.Keyspace, r *kvpb.Watc
 	return s
 }
 
-// addToFeed adds a pending subscription to a feed with the key. It starts a feed if none takes it.
-func (m *Manager) addToFeed(ks shard.Keyspace, key feedKey, s *subscription, join *kvpb.FeedJoin) {
+// addToFeed adds a pending subscription to a feed with the key, and returns it. It starts a feed if none takes it.
+func (m *Manager) addToFeed(ks shard.Keyspace, key feedKey, s *subscription, join *kvpb.FeedJoin) *feed {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, f := range m.feeds[key] {
 		if f.add(s, join) {
-			return
+			return f
 		}
 	}
 	f := newFeed(&m.cfg, ks, key.group)
@@ -119,6 +121,7 @@ func (m *Manager) addToFeed(ks shard.Keyspace, key feedKey, s *subscription, joi
 		}
 		f.run(life)
 	})
+	return f
 }
 
 func (m *Manager) removeFeed(key feedKey, f *feed) {

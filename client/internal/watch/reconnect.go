@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -32,7 +33,7 @@ func (r *reconnector) reconnect(life context.Context, cause error, connect func(
 			return err
 		}
 		r.wait = r.cfg.Client.Backoff(r.wait)
-		ctx, cancel := context.WithTimeout(life, r.cfg.Timeout)
+		ctx, cancel := deadline.WithSoft(life, r.cfg.Timeout)
 		cause = connect(ctx)
 		cancel()
 	}

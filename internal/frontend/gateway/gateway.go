@@ -57,7 +57,7 @@ func forUser(ctx context.Context, r interface{ GetUser() string }) context.Conte
 
 // Read serves a read. Its error is in the response.
 func (s *Service) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResponse, error) {
-	ctx, cancel := protocol.ToAnswer(protocol.WithSessionWait(forUser(ctx, r), time.Duration(r.GetSessionWaitNs())))
+	ctx, cancel := protocol.ForWait(protocol.WithSessionWait(forUser(ctx, r), time.Duration(r.GetSessionWaitNs())), r.GetWaitNs())
 	defer cancel()
 	ctx, traced := s.trace(ctx, r.GetTrace(), "kv.front.read")
 	keyspace := s.client.Keyspace(r.GetKeyspace())
@@ -83,7 +83,7 @@ func (s *Service) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResp
 
 // Write serves a write. Its error is in the response.
 func (s *Service) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteResponse, error) {
-	ctx, cancel := protocol.ToAnswer(protocol.WithSessionWait(forUser(ctx, r), time.Duration(r.GetSessionWaitNs())))
+	ctx, cancel := protocol.ForWait(protocol.WithSessionWait(forUser(ctx, r), time.Duration(r.GetSessionWaitNs())), r.GetWaitNs())
 	defer cancel()
 	ctx, traced := s.trace(ctx, r.GetTrace(), "kv.front.write")
 	keyspace := s.client.Keyspace(r.GetKeyspace())

@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -55,8 +56,12 @@ func (s *Service) watch(k *client.Keyspace, session *client.Session, r *kvpb.Wat
 	}
 	defer w.Close()
 	mode := s.mode(ctx, k, nil)
+	// The caller gets no progress notices while a large change is on its way to this node.
+	waiting := deadline.With(ctx, time.Time{})
+	waiting.Soften(protocol.ReportProgress)
+	defer waiting.Free()
 	for {
-		response, err := next(ctx, w)
+		response, err := next(waiting, w)
 		if err != nil {
 			return err
 		}

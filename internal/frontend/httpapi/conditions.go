@@ -15,6 +15,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -192,7 +193,11 @@ func (c *call) writeIf(write writeFunc) (client.Result, error) {
 	if condition := c.conditions.asOption(); condition != nil {
 		return write(c.Context(), append(c.opts, condition)...)
 	}
-	ctx, cancel := context.WithTimeout(c.Context(), cmp.Or(c.timeout, defaultTimeout))
+	limit := context.WithTimeout
+	if c.timeout == 0 {
+		limit = deadline.WithSoft
+	}
+	ctx, cancel := limit(c.Context(), cmp.Or(c.timeout, defaultTimeout))
 	defer cancel()
 	for range maxEvaluations {
 		// The session makes the write fail if the group is restored after this read.

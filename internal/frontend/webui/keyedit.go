@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -48,7 +49,7 @@ func (p *Page) editKey(r *http.Request, in editRequest) (any, error) {
 	if in.At != "" && !slices.Contains(p.cfg.Cluster.Nodes(), in.At) {
 		return nil, noNode(in.At, p.cfg.Cluster.Nodes())
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), editTimeout)
+	ctx, cancel := deadline.WithSoft(r.Context(), editTimeout)
 	defer cancel()
 	k, err := p.currentKeyspace(ctx, in.Keyspace)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/frontend/browse"
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -126,7 +127,7 @@ func grantedBelow(readable []string, prefix string) (folders []listEntry) {
 
 // readListing reads a page at the default level of the keyspace or, if that is not available, at level eventual.
 func readListing(ctx context.Context, k *client.Keyspace, in listRequest, session client.Option) (listing, error) {
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	ctx, cancel := deadline.WithSoft(protocol.WithSoftTimeouts(ctx), listTimeout)
 	defer cancel()
 	began, each := time.Now(), client.WithTimeout(defaultTimeout)
 	l, err := readEntries(ctx, k, in, session, each)

@@ -421,6 +421,7 @@ type ReadRequest struct {
 	SessionWaitNs int64                  `protobuf:"varint,21,opt,name=session_wait_ns,json=sessionWaitNs,proto3" json:"session_wait_ns,omitempty"` // how long the node may wait for what the token names; 0: until the deadline
 	CountStep     uint32                 `protobuf:"varint,22,opt,name=count_step,json=countStep,proto3" json:"count_step,omitempty"`               // above 0: a count may end early, after at most so many keys, and set next
 	LastPage      bool                   `protobuf:"varint,23,opt,name=last_page,json=lastPage,proto3" json:"last_page,omitempty"`                  // a page with limit items has no next, and the node keeps no view for it
+	PageBytes     uint32                 `protobuf:"varint,24,opt,name=page_bytes,json=pageBytes,proto3" json:"page_bytes,omitempty"`               // above 0: a page ends early at about this size; earlier releases ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -614,6 +615,13 @@ func (x *ReadRequest) GetLastPage() bool {
 		return x.LastPage
 	}
 	return false
+}
+
+func (x *ReadRequest) GetPageBytes() uint32 {
+	if x != nil {
+		return x.PageBytes
+	}
+	return 0
 }
 
 type ReadResponse struct {
@@ -1321,6 +1329,9 @@ type WriteRequest struct {
 	KeepTtl       bool                   `protobuf:"varint,30,opt,name=keep_ttl,json=keepTtl,proto3" json:"keep_ttl,omitempty"`                     // cp: an existing key keeps its TTL or lease; ttl_ns is for a new key
 	Enqueue       bool                   `protobuf:"varint,31,opt,name=enqueue,proto3" json:"enqueue,omitempty"`                                    // cp, a put if absent: asks for queued and ahead; earlier releases ignore it
 	InheritExpiry bool                   `protobuf:"varint,32,opt,name=inherit_expiry,json=inheritExpiry,proto3" json:"inherit_expiry,omitempty"`   // ap, a put: keeps the expiry time of the key; earlier releases ignore it, and use ttl_ns
+	// Above 0: how long the node may take after the request has arrived. It takes longer while the replication of the
+	// write advances. On Many, the timeout of the request replaces the value. Earlier releases ignore it.
+	WaitNs        int64 `protobuf:"varint,33,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1549,6 +1560,13 @@ func (x *WriteRequest) GetInheritExpiry() bool {
 		return x.InheritExpiry
 	}
 	return false
+}
+
+func (x *WriteRequest) GetWaitNs() int64 {
+	if x != nil {
+		return x.WaitNs
+	}
+	return 0
 }
 
 type Txn struct {
@@ -10353,7 +10371,7 @@ var File_kv_v1_kv_proto protoreflect.FileDescriptor
 
 const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
-	"\x0ekv/v1/kv.proto\x12\fdialkv.kv.v1\"\xe2\x04\n" +
+	"\x0ekv/v1/kv.proto\x12\fdialkv.kv.v1\"\x81\x05\n" +
 	"\vReadRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x1f\n" +
 	"\vkeyspace_id\x18\x02 \x01(\x04R\n" +
@@ -10380,7 +10398,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x0fsession_wait_ns\x18\x15 \x01(\x03R\rsessionWaitNs\x12\x1d\n" +
 	"\n" +
 	"count_step\x18\x16 \x01(\rR\tcountStep\x12\x1b\n" +
-	"\tlast_page\x18\x17 \x01(\bR\blastPage\"\xa5\x04\n" +
+	"\tlast_page\x18\x17 \x01(\bR\blastPage\x12\x1d\n" +
+	"\n" +
+	"page_bytes\x18\x18 \x01(\rR\tpageBytes\"\xa5\x04\n" +
 	"\fReadResponse\x12(\n" +
 	"\x05items\x18\x01 \x03(\v2\x12.dialkv.kv.v1.ItemR\x05items\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x1a\n" +
@@ -10444,7 +10464,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x15\n" +
 	"\x06ttl_ns\x18\x02 \x01(\x03R\x05ttlNs\x12!\n" +
 	"\fremaining_ns\x18\x03 \x01(\x03R\vremainingNs\x12\x12\n" +
-	"\x04keys\x18\x04 \x01(\x04R\x04keys\"\x89\x06\n" +
+	"\x04keys\x18\x04 \x01(\x04R\x04keys\"\xa2\x06\n" +
 	"\fWriteRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x1f\n" +
 	"\vkeyspace_id\x18\x02 \x01(\x04R\n" +
@@ -10475,7 +10495,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06prefix\x18\x1d \x01(\tR\x06prefix\x12\x19\n" +
 	"\bkeep_ttl\x18\x1e \x01(\bR\akeepTtl\x12\x18\n" +
 	"\aenqueue\x18\x1f \x01(\bR\aenqueue\x12%\n" +
-	"\x0einherit_expiry\x18  \x01(\bR\rinheritExpiry\"|\n" +
+	"\x0einherit_expiry\x18  \x01(\bR\rinheritExpiry\x12\x17\n" +
+	"\await_ns\x18! \x01(\x03R\x06waitNs\"|\n" +
 	"\x03Txn\x12%\n" +
 	"\x02if\x18\x01 \x03(\v2\x15.dialkv.kv.v1.CompareR\x02if\x12&\n" +
 	"\x04then\x18\x02 \x03(\v2\x12.dialkv.kv.v1.StepR\x04then\x12&\n" +

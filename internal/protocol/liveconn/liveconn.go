@@ -44,6 +44,9 @@ type Transfers struct {
 // Active reports whether a transfer is in progress, behind which other messages may be waiting.
 func (t *Transfers) Active() bool { return t.Idle(time.Time{}) < t.timeout() }
 
+// Delays reports whether a request that began at the given time is late because of a transfer.
+func (t *Transfers) Delays(began time.Time) bool { return t.Advancing(began, t.timeout()) }
+
 func (t *Transfers) timeout() time.Duration { return Timeout + time.Duration(t.grace.Load()) }
 
 // Conn is a connection that inserts receipts and pings between the frames that are written to it.
@@ -161,6 +164,16 @@ func (c *Conn) arrived(b []byte) {
 		c.insert(c.in.receipt)
 	}
 	c.heardAt = now
+}
+
+// SendReceipt reports progress to the peer, for a request whose data is moving elsewhere.
+func (c *Conn) SendReceipt() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now := time.Now(); now.Sub(c.receiptAt) >= receiptInterval {
+		c.receiptAt = now
+		c.insert(c.in.receipt)
+	}
 }
 
 func (c *Conn) Write(b []byte) (int, error) {

@@ -20,6 +20,9 @@ import (
 // joinWait is how long a watch that joins a feed waits for the replica to catch up. Later requests wait with it.
 const joinWait = 500 * time.Millisecond
 
+// feedMessage is the size of the changes in one message, unless a single one is larger. It takes a second at 256 kbit/s.
+const feedMessage = 32 << 10
+
 type feedStream = grpc.BidiStreamingServer[kvpb.FeedRequest, kvpb.FeedResponse]
 
 // Feed serves the watches that one client has of one group: see the API for the protocol.
@@ -267,24 +270,32 @@ func (f *feedServer) sendProgress(ctx context.Context) error {
 	return f.send(ctx, []store.Change{notice})
 }
 
-// send sends changes in as few messages as their size allows.
+// send sends changes in small messages, so that they arrive steadily over a slow link.
 func (f *feedServer) send(ctx context.Context, changes []store.Change) error {
 	if err := f.authorize(ctx); err != nil {
 		return err
 	}
+	account, waiting := accountOf(ctx), 0
+	for _, c := range changes {
+		waiting += keyindex.Size(c.Events)
+	}
 	for len(changes) > 0 {
 		response, size := new(kvpb.FeedResponse), 0
 		for _, c := range changes {
-			size += keyindex.Size(c.Events)
-			if size > feed.BatchBytes && len(response.Changes) > 0 {
+			more := keyindex.Size(c.Events)
+			if size += more; size > feedMessage && len(response.Changes) > 0 {
 				break
 			}
+			waiting -= more
 			response.Changes = append(response.Changes, f.change(c))
 		}
 		if err := protocol.CheckSize(response); err != nil {
 			return partialError{err}
 		}
-		if err := f.stream.Send(response); err != nil {
+		account.Add(int64(waiting)) // they stay in memory while the client does not read
+		err := f.stream.Send(response)
+		account.Release(int64(waiting))
+		if err != nil {
 			return err
 		}
 		changes = changes[len(response.Changes):]

@@ -55,12 +55,7 @@ func (s *kv) handleRead(_ any, ctx context.Context, decode func(any) error, inte
 
 // readUnary serves a call of Read. It returns a protocol.Encoded or a *kvpb.ReadResponse.
 func (s *kv) readUnary(ctx context.Context, r *kvpb.ReadRequest) any {
-	if r.GetWaitNs() > 0 {
-		limited, cancel := context.WithTimeout(ctx, time.Duration(r.GetWaitNs()))
-		defer cancel()
-		ctx = limited
-	}
-	ctx, cancel := protocol.ToAnswer(ctx)
+	ctx, cancel := protocol.ForWait(ctx, r.GetWaitNs())
 	defer cancel()
 	var a protocol.ReadAnswer
 	s.read(ctx, r, nil, &a)
@@ -131,7 +126,7 @@ func (p *place) query(r *kvpb.ReadRequest) (store.Query, error) {
 }
 
 func (s *kv) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteResponse, error) {
-	ctx, cancel := protocol.ToAnswer(ctx)
+	ctx, cancel := protocol.ForWait(ctx, r.GetWaitNs())
 	defer cancel()
 	var a protocol.WriteAnswer
 	s.write(ctx, r, &a)

@@ -54,7 +54,7 @@ var (
 	writes = sync.Pool{New: func() any { return new(writeMessages) }}
 )
 
-var eventual, strong = store.Eventual.String(), store.Strong.String()
+var eventual, quorum, strong = store.Eventual.String(), store.Quorum.String(), store.Strong.String()
 
 func (s streamServer) Open(r *multiplex.Incoming) (multiplex.Place, protocol.Sealed) {
 	if r.Frame.Kind != protocol.ReadAsked {
@@ -93,6 +93,9 @@ func (s streamServer) ledGroup(r *kvpb.ReadRequest) (store.GroupID, bool) {
 func (s streamServer) Serve(r *multiplex.Incoming) protocol.Sealed {
 	if m, ok := r.Message.(*readMessages); ok {
 		defer func() { *m = readMessages{}; reads.Put(m) }()
+		if m.request.Level == quorum { // it fetches the value from other replicas
+			r.Context.Soften(protocol.ReportProgress)
+		}
 		s.kv.read(protocol.FromTrace(r.Context, m.request.Trace), &m.request, r.Batch, &m.answer)
 		return fit(&m.answer, asFrame)
 	}
@@ -103,6 +106,9 @@ func (s streamServer) Serve(r *multiplex.Incoming) protocol.Sealed {
 	defer func() { *m = writeMessages{}; writes.Put(m) }()
 	if err := r.Frame.Open(&m.request); err != nil {
 		return s.Fail(r, undecoded(err))
+	}
+	if m.request.WaitNs > 0 {
+		r.Context.Soften(protocol.ReportProgress)
 	}
 	s.kv.write(protocol.FromTrace(r.Context, m.request.Trace), &m.request, &m.answer)
 	return fit(&m.answer, asFrame)

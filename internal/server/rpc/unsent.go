@@ -50,7 +50,7 @@ func (a accounting) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 
 // accountedConn is a connection with its account.
 type accountedConn struct {
-	net.Conn
+	*liveconn.Conn
 	account   *budget.Account
 	transfers liveconn.Transfers
 }

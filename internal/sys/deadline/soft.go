@@ -48,6 +48,12 @@ func Soft(parent context.Context, timeout time.Duration) *Context {
 	return c
 }
 
+// WithSoft is Soft in the form of context.WithTimeout.
+func WithSoft(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	c := Soft(parent, timeout)
+	return c, c.End
+}
+
 // Soften makes the deadline soft, unless the context has started. Each Extend calls notify, which may be nil.
 func (c *Context) Soften(notify func(context.Context)) {
 	c.mu.Lock()
@@ -60,6 +66,9 @@ func softOf(ctx context.Context) *Context {
 	c, _ := ctx.Value(softKey{}).(*Context)
 	return c
 }
+
+// HasSoft reports whether Extend has any effect on ctx.
+func HasSoft(ctx context.Context) bool { return softOf(ctx) != nil }
 
 // IsSoft reports whether the deadline of ctx is that of a soft context.
 func IsSoft(ctx context.Context) bool {
@@ -101,7 +110,7 @@ func (c *Context) leave(d time.Duration) {
 // ExtendWhile calls advancing at each Poll, on another goroutine, and extends ctx if it returns true. began is the
 // time of this call. The caller must call stop, which does not wait for advancing.
 func ExtendWhile(ctx context.Context, advancing func(began time.Time) bool) (stop func()) {
-	if softOf(ctx) == nil {
+	if !HasSoft(ctx) {
 		return func() {}
 	}
 	began := time.Now()

@@ -42,13 +42,14 @@ type access struct {
 
 	at, session string
 	timeout     time.Duration // 0 is no limit
+	flagGiven   func(name string) bool
 	explain     bool
 	echo        *tracing.Echo // the trace of the call; nil without --trace
 
 	file *target.Session // nil without --session
 }
 
-// patience is the default --timeout of an operation.
+// patience is the default --timeout of an operation. It is that of the client, which extends it while data moves.
 const patience = 2 * time.Second
 
 // flags adds the flags that all commands on data have. timeout and meaning are the default and the
@@ -58,6 +59,7 @@ func (d *access) flags(cmd *cobra.Command, timeout time.Duration, meaning string
 	f.StringVar(&d.at, "at", "", "connect to this node, which forwards requests to others if necessary")
 	f.StringVar(&d.session, "session", "", "file that keeps the session between commands")
 	f.DurationVar(&d.timeout, "timeout", timeout, meaning)
+	d.flagGiven = f.Changed
 	d.target.CompleteNodes(cmd, "at")
 }
 
@@ -110,7 +112,7 @@ func inKeyspaces(names []string, key string) string {
 // options returns the client options for the flags. With --session it opens the session, and
 // returns an error if the file cannot be written.
 func (d *access) options(c *client.Client) (opts []client.Option, err error) {
-	if d.timeout > 0 {
+	if d.timeout > 0 && (d.timeout != patience || d.flagGiven("timeout")) {
 		opts = append(opts, client.WithTimeout(d.timeout))
 	}
 	if d.session == "" {

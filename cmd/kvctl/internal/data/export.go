@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/rowfile"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/transfer"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -32,20 +33,24 @@ type transferring struct {
 // addFlags adds the common flags. stale is the description of --allow-stale.
 func (t *transferring) addFlags(cmd *cobra.Command, stale string) {
 	cmd.Flags().DurationVar(&t.timeout, "timeout", transferPatience, "how long to try each call; the whole command has no limit")
+	t.flagGiven = cmd.Flags().Changed
 	cmd.Flags().BoolVar(&t.allowStale, "allow-stale", false, stale)
 }
 
 // withKeyspace checks the common arguments, opens a client and calls do.
-func (t *transferring) withKeyspace(ctx context.Context, name string, do func(*transfer.Keyspace) error) error {
+func (t *transferring) withKeyspace(ctx context.Context, name string, do func(context.Context, *transfer.Keyspace) error) error {
 	if err := errors.Join(store.CheckName("keyspace", name), t.checkTimeout(false)); err != nil {
 		return err
+	}
+	if !t.flagGiven("timeout") {
+		ctx = protocol.WithSoftTimeouts(ctx)
 	}
 	return t.target.WithClient(ctx, "", func(c *client.Client) error {
 		k, err := transfer.Open(ctx, c, name, transfer.Options{Timeout: t.timeout, AllowStale: t.allowStale, Prefix: t.prefix, Warn: t.warn})
 		if err != nil {
 			return err
 		}
-		return do(k)
+		return do(ctx, k)
 	})
 }
 
@@ -109,7 +114,7 @@ instant. Without FILE, or with -, the lines go to standard output. A file appear
 func (t *transferring) export(ctx context.Context, w io.Writer, out *exportedJSON) error {
 	lines := bufio.NewWriterSize(w, 64<<10)
 	report := t.ui.ProgressEvery(time.Second)
-	err := t.withKeyspace(ctx, out.Keyspace, func(k *transfer.Keyspace) error {
+	err := t.withKeyspace(ctx, out.Keyspace, func(ctx context.Context, k *transfer.Keyspace) error {
 		return k.Export(ctx, func(row rowfile.Row) error {
 			n, err := lines.Write(rowfile.AppendJSON(lines.AvailableBuffer(), row))
 			out.Keys, out.Bytes = out.Keys+1, out.Bytes+int64(n)

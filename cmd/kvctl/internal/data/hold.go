@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/supervisor"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
@@ -103,7 +104,7 @@ func (h *holder) hold(ctx context.Context, acquire func(context.Context, *client
 // release releases what is held. It returns err, with which the work ended, or errLost if the lock
 // or the leadership had been lost before.
 func (h *holder) release(ctx context.Context, got holding, err error) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+	ctx, cancel := deadline.WithSoft(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
 	switch released := got.release(ctx); {
 	case released == nil || errors.As(err, new(errLost)):

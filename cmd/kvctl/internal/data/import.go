@@ -124,7 +124,7 @@ func (im *importing) setOptions(cmd *cobra.Command) error {
 }
 
 func (im *importing) run(ctx context.Context, keyspace, path string) error {
-	return im.withKeyspace(ctx, keyspace, func(k *transfer.Keyspace) error {
+	return im.withKeyspace(ctx, keyspace, func(ctx context.Context, k *transfer.Keyspace) error {
 		in, err := im.ui.OpenSeekableInput(ctx, path)
 		if err != nil {
 			return err

@@ -15,12 +15,21 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
 // snapshotPatience is the default timeout of a save or a restore.
 const snapshotPatience = 10 * time.Minute
+
+// snapshotContext returns the context of a save or a restore. The default timeout limits the time without progress.
+func snapshotContext(cmd *cobra.Command, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if cmd.Flags().Changed("timeout") {
+		return context.WithTimeout(cmd.Context(), timeout)
+	}
+	return deadline.WithSoft(cmd.Context(), timeout)
+}
 
 // snapshotJSON describes a snapshot file in -o json.
 type snapshotJSON struct {
@@ -63,7 +72,7 @@ device is written to as it is.`,
   kvctl snapshot save orders "orders-$(date +%F).snap" -o json
   kvctl snapshot save orders - | gzip >orders.snap.gz`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			ctx, cancel := snapshotContext(cmd, timeout)
 			defer cancel()
 			if err := file.Select(args[1]); err != nil {
 				return err
@@ -222,7 +231,7 @@ and writes in progress with SessionExpired.`,
   kvctl snapshot restore orders.snap orders-copy --from-anywhere --yes
   gunzip <orders.snap.gz | kvctl snapshot restore - --yes`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			ctx, cancel := snapshotContext(cmd, timeout)
 			defer cancel()
 			r.path = args[0]
 			if len(args) == 2 {
