@@ -48,6 +48,16 @@ func Successor(voters []Voter) (Voter, bool) {
 	}), true
 }
 
+// Successors returns the names of all voters in the order in which Successor would choose them.
+func Successors(voters []Voter) (names []string) {
+	voters = slices.Clone(voters)
+	for best, ok := Successor(voters); ok; best, ok = Successor(voters) {
+		names = append(names, best.Name)
+		voters = slices.DeleteFunc(voters, func(v Voter) bool { return v == best })
+	}
+	return names
+}
+
 // Motive is a reason to transfer a leadership that could also stay. Greater motives are more urgent.
 type Motive int
 

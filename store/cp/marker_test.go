@@ -269,8 +269,7 @@ func TestLogIsCutDuringATransferThatTakesTooLong(t *testing.T) {
 	})
 }
 
-// The member needs longer to install a small snapshot than the leader waits at first, and each stream
-// is newer than the one before.
+// The member needs longer to install a small snapshot than a request may be silent. It is sent only once.
 func TestMemberWithASlowDiskCatchesUpWhileWritesGoOn(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		var slow atomic.Bool
@@ -290,7 +289,7 @@ func TestMemberWithASlowDiskCatchesUpWhileWritesGoOn(t *testing.T) {
 		back := c.start(away.name, disk, c.names)
 		<-time.After(30 * time.Second)
 		stop()
-		c.wantInstalled(back, 2)
+		c.wantInstalled(back, 1)
 	})
 }
 

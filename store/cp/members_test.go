@@ -417,7 +417,7 @@ func TestMemberThatWasCutOffDoesNotRaiseTheTerm(t *testing.T) {
 }
 
 // With the library's fast path, heartbeats are answered beside Raft's main goroutine,
-// and the leader would stay.
+// and the leader would stay. It first waits two seconds longer, as for any slow disk.
 func TestHeartbeatsWaitBehindTheFollowersWrites(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		disks := stalls{}
@@ -427,7 +427,7 @@ func TestHeartbeatsWaitBehindTheFollowersWrites(t *testing.T) {
 		for _, m := range c.others(leader) {
 			defer disks.stop(m.name)()
 		}
-		_, err := leader.replica.Write(within(t, time.Second), store.Command{Op: store.Put, Key: "k", Value: []byte("v2")})
+		_, err := leader.replica.Write(within(t, 3*time.Second), store.Command{Op: store.Put, Key: "k", Value: []byte("v2")})
 		if !errors.Is(err, store.Unknown) {
 			t.Errorf("a write that no follower took: %v", err)
 		}

@@ -9,9 +9,11 @@ import (
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
+	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 )
 
 // Write replicates c through the leader, which must be this replica, and returns when a majority
@@ -41,6 +43,7 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 			return result, err
 		}
 	}
+	defer deadline.ExtendWhile(ctx, func(began time.Time) bool { return r.Progress().Advancing(began, raftgroup.MaxSilence) })()
 	answer, err := r.proposer.await(ctx, p)
 	if err != nil {
 		return result, err

@@ -163,7 +163,7 @@ func (g *Group) ServeCall(ctx context.Context, from string, payload []byte) ([]b
 	if !g.cfg.Lineage.Admits(req.Lineage) {
 		return nil, &store.Error{Code: store.Denied, Msg: fmt.Sprintf("%s belongs to lineage %d of the group, but this node to %d", from, req.Lineage, g.cfg.Lineage.Own())}
 	}
-	resp, err := g.serve(ctx, ra, req)
+	resp, err := g.serve(ctx, ra, from, req)
 	if err != nil {
 		return nil, err
 	}
@@ -205,7 +205,7 @@ func voterTerm(ra *raft.Raft, node string) uint64 {
 	return term
 }
 
-func (g *Group) serve(ctx context.Context, ra *raft.Raft, req *logpb.CPRequest) (*logpb.CPResponse, error) {
+func (g *Group) serve(ctx context.Context, ra *raft.Raft, from string, req *logpb.CPRequest) (*logpb.CPResponse, error) {
 	switch kind := req.Kind.(type) {
 	case *logpb.CPRequest_Term:
 		return g.ownTerm(ra, kind.Term)
@@ -219,8 +219,11 @@ func (g *Group) serve(ctx context.Context, ra *raft.Raft, req *logpb.CPRequest) 
 		}
 		return &logpb.CPResponse{Kind: &logpb.CPResponse_ReadIndex{ReadIndex: &logpb.ReadIndexResponse{Index: out.Index, Term: ra.CurrentTerm()}}}, nil
 	case *logpb.CPRequest_Applied:
-		if kind.Applied.TakeOver {
-			return g.prepareTakeover(ctx, ra)
+		switch {
+		case kind.Applied.Leaving:
+			return g.prepareTakeover(ctx, ra, from)
+		case kind.Applied.TakeOver:
+			return g.prepareTakeover(ctx, ra, "")
 		}
 		applied, err := g.cfg.Machine.AwaitApplied(ctx, func(index, _ uint64) bool { return index >= kind.Applied.Index })
 		if err != nil {

@@ -99,6 +99,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) (results []any) {
 	if f.broken != nil {
 		return slices.Repeat([]any{errStopped}, len(logs))
 	}
+	f.inst.progress.Note()
 	f.log.noteApplied(logs[len(logs)-1].Index)
 	return results
 }
@@ -157,14 +158,17 @@ type Proposal struct {
 	// are free for another proposal.
 	Applying <-chan struct{}
 
-	future raft.ApplyFuture
-	traced *byte // its key in fsm.spans, or nil
+	future raft.ApplyFuture // nil if a transfer has kept the entry from Raft
+	traced *byte            // its key in fsm.spans, or nil
 }
 
 // Propose passes an entry to Raft and returns without waiting for its result. The spans in traced,
 // which may be nil, get an event at each stage. The caller must pass each proposal to Result, in order.
 func (g *Group) Propose(data []byte, traced []*tracing.Origin) Proposal {
 	p := Proposal{Applying: g.fsm.applying.Next()}
+	if g.log.transfers.Load() > 0 {
+		return p
+	}
 	if len(traced) > 0 && len(data) > 0 {
 		p.traced = &data[0]
 		g.fsm.spans.Store(p.traced, traced)
@@ -181,6 +185,9 @@ func (g *Group) MajorityDistance() time.Duration { return g.timers.net.MajorityD
 // result of the state machine. After NotLeader and Overloaded the entry is not in the log. After
 // Unknown it may be committed.
 func (g *Group) Result(p Proposal) (any, error) {
+	if p.future == nil {
+		return nil, raftError(g.inst.raft.Load(), raft.ErrLeadershipTransferInProgress)
+	}
 	err := p.future.Error()
 	g.fsm.spans.Delete(p.traced)
 	g.noteProposal(err)
@@ -201,9 +208,8 @@ func (g *Group) Grown() <-chan struct{} { return g.log.grown.Next() }
 
 // noteProposal must be called with the result of each proposal. If a leader refuses proposals
 // because of a transfer for longer than any transfer takes, its transfer flag is stuck, and it
-// would refuse them forever (hashicorp/raft#696). This can happen if the leader steps down, or the
-// other member disappears, during a transfer. Only a restart of Raft helps, so noteProposal ends
-// the replica with ErrStuck.
+// would refuse them forever (hashicorp/raft#696). completeTransfer avoids the known cause. Only a restart of
+// Raft helps, so noteProposal ends the replica with ErrStuck.
 func (g *Group) noteProposal(err error) {
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		g.refusedSince.Store(0)
@@ -214,9 +220,9 @@ func (g *Group) noteProposal(err error) {
 		wake.Notify(g.refused) // otherwise it might be long until the next proposal
 		return
 	}
-	// A transfer waits for one election time-out until the member has caught up, then for one
-	// request, and then for another election time-out until the member is elected.
-	limit := 2*g.timers.electionTimeout() + raftnet.RequestTimeout
+	// A transfer waits for one election time-out until the member has caught up, then for a commit,
+	// a dial and a request, and then for another election time-out until the member is elected.
+	limit := 2*g.timers.electionTimeout() + 4*raftnet.RequestTimeout
 	if took := time.Duration(now - g.refusedSince.Load()); took > limit {
 		g.inst.fail(fmt.Errorf("%w: the leader has been handing its seat over for %v", ErrStuck, took))
 	}

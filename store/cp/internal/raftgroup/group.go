@@ -96,6 +96,9 @@ type Mux struct {
 	dogs    watchdogs
 
 	overlapping atomic.Int32 // read-index rounds of all groups that run in the background
+	// stalled is set when a leader on this node steps down because its entries do not get through. The node then
+	// tests its links with a large request before it takes over a group.
+	stalled atomic.Bool
 }
 
 // NewMux returns the mux of a node. The groups can communicate only while Run runs.
@@ -203,6 +206,7 @@ func (g *Group) Run(ctx context.Context, service Service) error {
 	}
 	defer g.cfg.Mux.dogs.keep(g.dog)() // until Run returns, because what it waits for at the end may hang, too
 	observations, unobserve := g.inst.observe(ra)
+	g.timers.ledTerm.Store(ra.CurrentTerm())
 	g.inst.raft.Store(ra)
 	close(g.inst.running)
 	defer g.cfg.Mux.running.add(g.rounds)()
@@ -267,6 +271,7 @@ func (g *Group) start(life context.Context) (*raft.Raft, error) {
 	trans, err := g.cfg.Mux.net.Open(life, raftnet.Config{
 		Node: g.cfg.Node, Group: g.cfg.Group, Beat: g.timers.beatEvery(), Lineage: g.cfg.Lineage, Member: g.timers, Log: g.log,
 		Tap: g.cfg.Tap, Rounds: g.Rounds(), Requests: in.requests, SnapshotLoop: g.cfg.Events.SnapshotLoop,
+		Version: g.cfg.Version, Progress: &g.inst.progress,
 		Process: withPace(life, g.cfg.Pace, g.timers.holdPreVotes(life, in.process)),
 	})
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
@@ -27,6 +28,7 @@ type instance struct {
 	down     chan struct{}             // closed when the member is ending
 	changed  wake.Broadcast            // leader or role changed
 	futures  futures
+	progress stall.Progress
 
 	// For display: the terms in which the member last became a candidate, and was last told to campaign.
 	candidateIn, transferIn atomic.Uint64

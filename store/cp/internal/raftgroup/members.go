@@ -114,7 +114,7 @@ func (g *Group) retire(ctx context.Context, node string, change func(*raft.Raft,
 		return err
 	}
 	if node == g.cfg.Node {
-		if err := g.transfer(ctx, ra, ""); err != nil {
+		if err := g.transfer(ctx, ra, nil, true); err != nil {
 			return err
 		}
 		return &store.Error{Code: store.NotLeader, Leader: leaderOf(ra)}

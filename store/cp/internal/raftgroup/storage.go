@@ -74,6 +74,7 @@ func (s *storage) StoreLogs(logs []*raft.Log) error {
 	if n := len(logs); n > 0 {
 		s.last.Store(logs[n-1].Index)
 		s.grown.All()
+		s.inst.progress.Note()
 	}
 	s.reportChange()
 	return err

@@ -23,11 +23,11 @@ type takeover struct {
 }
 
 // announceTransfer prepares a transfer to a voter. It reports whether the voter holds writes until it leads.
-func (g *Group) announceTransfer(ctx context.Context, to string) (holds bool, err error) {
+func (g *Group) announceTransfer(ctx context.Context, to string, leaving bool) (holds bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, raftnet.RequestTimeout+g.timers.heartbeatTimeout())
 	defer cancel()
-	g.timers.net.Connect(ctx, []string{to}, 0)
-	resp, err := g.calls.call(ctx, to, &logpb.CPRequest{Kind: &logpb.CPRequest_Applied{Applied: &logpb.AppliedRequest{TakeOver: true}}})
+	g.timers.net.Connect(ctx, []string{to}, 0, false)
+	resp, err := g.calls.call(ctx, to, &logpb.CPRequest{Kind: &logpb.CPRequest_Applied{Applied: &logpb.AppliedRequest{TakeOver: true, Leaving: leaving}}})
 	if err != nil {
 		return false, &store.Error{Code: store.Unavailable, Msg: to + " cannot take over", Cause: err}
 	}
@@ -35,12 +35,18 @@ func (g *Group) announceTransfer(ctx context.Context, to string) (holds bool, er
 }
 
 // prepareTakeover responds to announceTransfer. It returns Unavailable if this member reaches no majority, because
-// its campaign would only depose the leader.
-func (g *Group) prepareTakeover(ctx context.Context, ra *raft.Raft) (*logpb.CPResponse, error) {
+// its campaign would only depose the leader. The voter named leaving does not count.
+func (g *Group) prepareTakeover(ctx context.Context, ra *raft.Raft, leaving string) (*logpb.CPResponse, error) {
 	others := g.otherVoters()
-	if !g.timers.net.Connect(ctx, others, (len(others)+1)/2) {
+	needed := (len(others) + 1) / 2
+	if i := slices.Index(others, leaving); i >= 0 {
+		g.timers.net.Connect(ctx, []string{leaving}, 0, false) // it still votes
+		others = slices.Delete(others, i, i+1)
+	}
+	if !g.timers.net.Connect(ctx, others, needed, g.cfg.Mux.stalled.Load()) {
 		return nil, &store.Error{Code: store.Unavailable, Msg: "it reaches no majority of the voters"}
 	}
+	g.cfg.Mux.stalled.Store(false)
 	g.takeover.Store(&takeover{term: ra.CurrentTerm(), until: time.Now().Add(g.timers.electionTimeout())})
 	return &logpb.CPResponse{Kind: &logpb.CPResponse_Applied{Applied: &logpb.AppliedResponse{TakesOver: true}}}, nil
 }

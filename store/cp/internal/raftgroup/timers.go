@@ -40,6 +40,10 @@ type timers struct {
 	beatPause  atomic.Int64              // the longest recent pause before one of them, in nanoseconds
 	fastTimers atomic.Int32              // callers that need short time-outs now
 	verifying  atomic.Bool               // Raft is being asked whether it still leads
+	// ledTerm is the last term whose leader this replica has known, or its term at the start.
+	ledTerm atomic.Uint64
+	// yieldedAt is when this replica last stepped down because its entries did not get through.
+	yieldedAt atomic.Pointer[time.Time]
 
 	reloading sync.Mutex    // held while Raft's configuration is changed
 	current   time.Duration // Raft's heartbeat time-out; 0 until it was changed
@@ -63,11 +67,15 @@ func (t *timers) roundTrip() time.Duration {
 }
 
 // heartbeatTimeout is how long a member waits for a sign of another one.
-func (t *timers) heartbeatTimeout() time.Duration { return t.timing.Heartbeat + 2*t.roundTrip() }
+func (t *timers) heartbeatTimeout() time.Duration {
+	return t.timing.Heartbeat + 2*t.roundTrip() + t.slowness()
+}
 
 // electionTimeout is how long a campaign lasts: its two rounds may each need a new
 // connection.
-func (t *timers) electionTimeout() time.Duration { return t.timing.Election + 4*t.roundTrip() }
+func (t *timers) electionTimeout() time.Duration {
+	return t.timing.Election + 4*t.roundTrip() + t.Backoff()
+}
 
 // CheckTimeouts adjusts Raft's time-outs and returns after which time to call it again.
 func (t *timers) CheckTimeouts() time.Duration {
@@ -79,6 +87,9 @@ func (t *timers) CheckTimeouts() time.Duration {
 }
 
 func (t *timers) adjustTimeouts(ra *raft.Raft) time.Duration {
+	if term := ra.CurrentTerm(); leaderOf(ra) != "" {
+		t.ledTerm.Store(term)
+	}
 	switch state := ra.State(); {
 	case t.fastTimers.Load() > 0:
 	case state == raft.Leader:
@@ -130,7 +141,7 @@ func (t *timers) maxSilence(ra *raft.Raft) time.Duration {
 	rank = (rank + int(t.inst.group.Shard)) % max(voters, 1)
 	beat := t.beatEvery()
 	pause := min(max(time.Duration(t.beatPause.Load()), beat), beat+t.timing.Heartbeat)
-	return t.timing.Heartbeat + pause + 2*trip + time.Duration(rank)*(beat/2+trip)
+	return t.timing.Heartbeat + pause + 2*trip + t.mux.net.Slowness(leader) + time.Duration(rank)*(beat/2+trip)
 }
 
 // holdPreVotes returns a function that passes requests to process. It delays a request for a pre-vote while this
@@ -182,23 +193,6 @@ func (t *timers) useFastTimers(ra *raft.Raft) (end func()) {
 // sharesWithAll reports whether all followers answer shared heartbeats.
 func (t *timers) sharesWithAll() bool {
 	return !slices.ContainsFunc(t.others(), func(name string) bool { return !t.net.Shares(name) })
-}
-
-// LostMajority reports whether this replica leads but has had no answers from a majority for the
-// length of the lease and one heartbeat interval.
-func (t *timers) LostMajority() bool {
-	term := t.LeadsIn()
-	if term == 0 {
-		return false
-	}
-	voters := t.log.confs.latest().voters()
-	heard := 0
-	for _, name := range voters {
-		if name == t.inst.node || t.net.Answered(name, term, t.timing.Lease+t.beatEvery()) {
-			heard++
-		}
-	}
-	return heard <= len(voters)/2
 }
 
 // stepDown makes a leader without a majority step down at once, and not only when Raft's own lease

@@ -69,6 +69,16 @@ func (w *watchdog) beat() {
 	}
 }
 
+// idle returns how long a write has waited while the disk has completed nothing.
+func (w *watchdog) idle() (longest time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for t := range w.busy {
+		longest = max(longest, time.Duration(w.now.Load()-max(t.since, w.moved))*tick)
+	}
+	return longest
+}
+
 // ran returns how long the process has run since the watchdog began.
 func (w *watchdog) ran() time.Duration { return time.Duration(w.now.Load()) * tick }
 

@@ -68,7 +68,7 @@ func (l lonely) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args
 }
 
 func (l lonely) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if err := l.load(args); err != nil {
+	if err := l.load(l.followers.get(string(id)), args); err != nil {
 		return err
 	}
 	own, err := ask(l, resp, func(to *raft.AppendEntriesResponse) error {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
@@ -52,24 +53,26 @@ var (
 
 // appendSender keeps the shared connection to one other node while appends need it.
 type appendSender struct {
+	mux    *Mux
+	to     string
 	wanted chan struct{}              // has a value if an append has found no connection
 	conn   atomic.Pointer[sharedConn] // nil while there is none
 }
 
-func newAppendSender() *appendSender {
-	return &appendSender{wanted: make(chan struct{}, 1)}
+func newAppendSender(mux *Mux, to string) *appendSender {
+	return &appendSender{mux: mux, to: to, wanted: make(chan struct{}, 1)}
 }
 
 // use sends appends over conn until it fails or is no longer used, and closes it.
 func (s *appendSender) use(ctx context.Context, conn net.Conn) {
-	c := newSharedConn(ctx, maxUnansweredBytes)
+	c := s.mux.newSharedConn(ctx, s.to, maxUnansweredBytes)
 	s.conn.Store(c)
 	defer s.conn.Store(nil)
 	go c.awaitUnused()
 	c.run(conn)
 }
 
-// sendShared sends an append and waits for its answer, for RequestTimeout at most. It returns errNotShared
+// sendShared sends an append and waits for its answer. It returns errNotShared
 // if the group's own connection must take the append. p may be zero.
 func (p peer) sendShared(t *Transport, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	size := sizeOf(args)
@@ -86,19 +89,14 @@ func (p peer) sendShared(t *Transport, args *raft.AppendEntriesRequest, resp *ra
 		return errNotShared
 	}
 	t.mux.wake()
-	return c.await(t.ctx, answered, RequestTimeout, resp)
+	return c.await(t.ctx, answered, resp)
 }
 
-// await waits for the answer to an append, and fills in resp. It ends the connection if none comes within limit.
-func (c *sharedConn) await(ctx context.Context, answered <-chan *logpb.AppendAnswer, limit time.Duration, resp *raft.AppendEntriesResponse) error {
-	timeout := time.NewTimer(limit)
-	defer timeout.Stop()
+// await waits for the answer to an append, and fills in resp.
+func (c *sharedConn) await(ctx context.Context, answered <-chan *logpb.AppendAnswer, resp *raft.AppendEntriesResponse) error {
 	select {
 	case answer := <-answered:
 		return fromAnswer(answer, resp)
-	case <-timeout.C:
-		c.fail(errNoAnswer) // the node may have vanished, or the link is too slow for sharing
-		return errNoAnswer
 	case <-c.ctx.Done():
 		return context.Cause(c.ctx)
 	case <-ctx.Done():
@@ -106,8 +104,11 @@ func (c *sharedConn) await(ctx context.Context, answered <-chan *logpb.AppendAns
 	}
 }
 
-// sharedConn is the sending end of one shared connection.
+// sharedConn is the sending end of one shared connection. It ends if appends are unanswered and the other node
+// sends neither answers nor progress reports.
 type sharedConn struct {
+	mux      *Mux
+	to       string
 	ctx      context.Context // ends with the connection
 	fail     context.CancelCauseFunc
 	queue    chan *logpb.Append // not written yet
@@ -117,12 +118,35 @@ type sharedConn struct {
 	last       uint64                // number of the newest append
 	unanswered map[uint64]sentAppend // by number
 	bytes      int                   // of unanswered
+	silence    *time.Timer           // runs while appends are unanswered
+	patience   stall.Patience
 }
 
-func newSharedConn(ctx context.Context, maxBytes int) *sharedConn {
-	c := &sharedConn{queue: make(chan *logpb.Append, maxUnanswered), maxBytes: maxBytes, unanswered: make(map[uint64]sentAppend)}
+func (m *Mux) newSharedConn(ctx context.Context, to string, maxBytes int) *sharedConn {
+	c := &sharedConn{mux: m, to: to, queue: make(chan *logpb.Append, maxUnanswered), maxBytes: maxBytes, unanswered: make(map[uint64]sentAppend)}
 	c.ctx, c.fail = context.WithCancelCause(ctx)
+	c.silence = time.AfterFunc(RequestTimeout, func() { c.fail(errNoAnswer) })
+	c.silence.Stop()
 	return c
+}
+
+// restartSilence begins the wait for the next answer, if one is due. The caller holds mu.
+func (c *sharedConn) restartSilence() {
+	if len(c.unanswered) == 0 {
+		c.silence.Stop()
+		return
+	}
+	c.patience = stall.Patience{Least: c.mux.silenceLimit(c.to, int64(c.bytes))}
+	c.silence.Reset(c.patience.Next())
+}
+
+// noteReport extends the wait for the next answer.
+func (c *sharedConn) noteReport() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.unanswered) > 0 {
+		c.silence.Reset(c.patience.Next())
+	}
 }
 
 // run sends the queued appends over conn until c.ctx ends or conn fails, and closes conn.
@@ -157,6 +181,9 @@ func (c *sharedConn) enqueue(a *logpb.Append, size int) <-chan *logpb.AppendAnsw
 	}
 	sent := sentAppend{size, make(chan *logpb.AppendAnswer, 1)}
 	c.unanswered[c.last], c.bytes = sent, c.bytes+size
+	if len(c.unanswered) == 1 {
+		c.restartSilence()
+	}
 	return sent.answered
 }
 
@@ -170,15 +197,24 @@ func (c *sharedConn) shared() bool {
 // receive passes answers to their callers, and returns why the connection has ended.
 func (c *sharedConn) receive(conn net.Conn) error {
 	in := bufio.NewReader(conn)
+	var age time.Duration // since the last answer, by the number of reports
 	for {
 		answer := new(logpb.AppendAnswer)
 		if err := sharedDecoding.UnmarshalFrom(in, answer); err != nil {
 			return err
 		}
+		if answer.Number == 0 {
+			age += reportPeriod
+			c.mux.noteSlowShared(c.to, age)
+			c.noteReport()
+			continue
+		}
+		age = 0
 		c.mu.Lock()
 		sent, ok := c.unanswered[answer.Number]
 		delete(c.unanswered, answer.Number)
 		c.bytes -= sent.size
+		c.restartSilence()
 		c.mu.Unlock()
 		if !ok {
 			return errors.New("cp: a response to an append that was not sent")
@@ -239,6 +275,15 @@ func (m *Mux) receiveAppends(ctx context.Context, conn net.Conn) {
 	running.Go(func() error {
 		return writeBatches(ctx, conn, answers, func() bool { return len(slots) > 0 })
 	})
+	source := &requestReader{conn: conn, report: func(_ report, age time.Duration) {
+		m.noteSlowShared(conn.RemoteAddr().String(), age)
+		if m.reportsProgress() {
+			select {
+			case answers <- new(logpb.AppendAnswer):
+			default: // the queued answers show progress
+			}
+		}
+	}}
 	queues := appendQueues{waiting: make(map[appendTarget][]receivedAppend)}
 	serve := func(to appendTarget) {
 		for args, numbers := queues.take(to); args != nil; args, numbers = queues.take(to) {
@@ -248,20 +293,22 @@ func (m *Mux) receiveAppends(ctx context.Context, conn net.Conn) {
 				case answers <- toAnswer(number, resp, ok):
 				case <-ctx.Done():
 				}
+				source.end()
 				<-slots
 			}
 		}
 	}
 	running.Go(func() error {
-		in := bufio.NewReaderSize(conn, requestBuffer)
+		in := bufio.NewReaderSize(source, requestBuffer)
 		for {
-			a := new(logpb.Append)
-			if err := sharedDecoding.UnmarshalFrom(in, a); err != nil {
+			a, err := receiveAppend(source, in)
+			if err != nil {
 				return err
 			}
 			select {
 			case slots <- struct{}{}:
 			case <-ctx.Done():
+				source.end()
 				return nil
 			}
 			to := appendTarget{store.GroupID{Keyspace: a.Keyspace, Shard: a.Shard}, a.Lineage}
@@ -271,6 +318,19 @@ func (m *Mux) receiveAppends(ctx context.Context, conn net.Conn) {
 		}
 	})
 	_ = running.Wait() // the sender notices the end by itself
+}
+
+// receiveAppend reads the next append. Unless it fails, the caller must call source.end.
+func receiveAppend(source *requestReader, in *bufio.Reader) (*logpb.Append, error) {
+	if err := source.begin(in); err != nil {
+		return nil, err
+	}
+	a := new(logpb.Append)
+	if err := sharedDecoding.UnmarshalFrom(in, a); err != nil {
+		source.end()
+		return nil, err
+	}
+	return a, nil
 }
 
 // process passes an append to its member, and returns the response. It returns false if the member is not running.

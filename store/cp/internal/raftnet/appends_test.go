@@ -25,6 +25,7 @@ type idleMember struct{ Member }
 
 func (idleMember) Peers() []string              { return []string{"n1", "n2"} }
 func (idleMember) LeadsIn() uint64              { return 0 }
+func (idleMember) Stale(uint64, string) bool    { return false }
 func (idleMember) Voters() []string             { return nil }
 func (idleMember) VoterTerm() uint64            { return 7 }
 func (idleMember) CheckTimeouts() time.Duration { return time.Second }
@@ -205,8 +206,10 @@ func TestAppendsThatAreNotSharedArrive(t *testing.T) {
 	t.Run("after a time-out", func(t *testing.T) {
 		onTwoNodes(t, func(t *testing.T, n *twoNodes) {
 			n.share()
-			hung := n.open(0, func(raft.RPC) (raft.RPCResponse, bool) { <-t.Context().Done(); return raft.RPCResponse{}, false })
-			if err := tryAppend(hung, 1, 0); !errors.Is(err, errNoAnswer) {
+			if err := n.network.Rules().Set([]link.Rule{{From: link.Any, To: link.Any, Forgotten: time.Now()}}); err != nil {
+				t.Fatal(err)
+			}
+			if err := tryAppend(n.open(0, acknowledge), 1, 0); !errors.Is(err, errNoAnswer) {
 				t.Errorf("the error is %v, want %v", err, errNoAnswer)
 			}
 			<-time.After(firstRetry)

@@ -3,7 +3,6 @@ package raftnet
 import (
 	"bufio"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/wake"
@@ -31,14 +32,17 @@ import (
 //	beat    uint32 count, count × (keyspace uint64, shard uint32, and as uint64: lineage,
 //	        term, index and term of the last entry that the receiver has acknowledged, and
 //	        the commit index, but at most the index of that entry),
-//	        or uint32 sameAgain: the same claims as in the beat before
+//	        or uint32 sameAgain: the same claims as in the beat before,
+//	        or, from cluster version 6, uint32 onlyChanges+count, count × (uint32 position, claim):
+//	        the claims that differ from the beat before
 //	answer  one bit for each claim, rounded up to bytes, at least one byte; 1: it follows
 var beatGroup = store.GroupID{Keyspace: math.MaxUint64, Shard: math.MaxUint32}
 
 const (
-	sameAgain = math.MaxUint32
-	claimLen  = 52
-	maxClaims = 1 << 16
+	sameAgain   = math.MaxUint32
+	onlyChanges = 1 << 31
+	claimLen    = 52
+	maxClaims   = 1 << 16
 
 	beatRedial  = 100 * time.Millisecond // between the end of a connection and the next one
 	beatProbe   = time.Second            // between beats to a node where this one leads no group
@@ -65,7 +69,8 @@ type beatSender struct {
 	mu        sync.Mutex
 	connected bool
 	trip      roundTrips
-	pauses    pauses     // between answers
+	pauses    pauses // between answers
+	slowness  slowness
 	sent      []sentBeat // not answered yet, oldest first
 }
 
@@ -120,6 +125,9 @@ func (s *beatSender) reset(connected bool) {
 	s.mu.Unlock()
 	for _, t := range s.mux.groups() {
 		t.followers.get(s.to).mayHaveLeft()
+		if !connected {
+			t.closeIdleTo(raft.ServerAddress(s.to)) // they may have died silently, too
+		}
 	}
 }
 
@@ -132,14 +140,13 @@ func (s *beatSender) send(ctx context.Context, conn net.Conn) error {
 		followers, claims := s.mux.claims(s.to)
 		now := time.Now()
 		if first || len(claims) > 0 || !slices.Equal(claims, before) || now.Sub(last) >= beatProbe || s.unsettled() {
-			same := !first && slices.Equal(claims, before)
 			sent, err := s.note(sentBeat{at: now, followers: followers, claims: claims})
 			if err != nil {
 				return err
 			}
 			if sent {
 				_ = conn.SetWriteDeadline(now.Add(RequestTimeout))
-				if _, err := conn.Write(encodeBeat(claims, same)); err != nil {
+				if _, err := conn.Write(encodeBeat(claims, before, s.mux.reportsProgress())); err != nil {
 					return err
 				}
 				before, last = claims, now
@@ -178,7 +185,7 @@ func (s *beatSender) distant() bool {
 func (s *beatSender) note(b sentBeat) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.sent) > 0 && b.at.Sub(s.sent[0].at) > beatSilence+4*s.trip.typical {
+	if len(s.sent) > 0 && b.at.Sub(s.sent[0].at) > beatSilence+4*s.trip.typical+s.slowness.get() {
 		return false, fmt.Errorf("cp: %s has not responded to heartbeats for %v", s.to, b.at.Sub(s.sent[0].at))
 	}
 	if len(s.sent) >= maxUnheard {
@@ -236,15 +243,15 @@ func (s *beatSender) answered(now time.Time) (sentBeat, bool) {
 	return b, true
 }
 
-// slack returns by how much the wait for an answer is extended, because of round trips and recent
-// pauses.
+// slack returns by how much the wait for an answer is extended, because of round trips, recent
+// pauses and slow requests.
 func (s *beatSender) slack() time.Duration {
 	if s == nil {
 		return 0
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return 2*s.trip.typical + s.pauses.beyond(s.mux.interval())
+	return 2*s.trip.typical + s.pauses.beyond(s.mux.interval()) + s.slowness.get()
 }
 
 // untilBeat returns the time until the next heartbeat. It becomes longer while no group is written
@@ -276,24 +283,6 @@ func (m *Mux) claims(to string) (followers []*follower, claims []claim) {
 	return followers, claims
 }
 
-func encodeBeat(claims []claim, same bool) []byte {
-	if same {
-		return binary.BigEndian.AppendUint32(nil, sameAgain)
-	}
-	b := binary.BigEndian.AppendUint32(make([]byte, 0, 4+claimLen*len(claims)), uint32(len(claims)))
-	for _, c := range claims {
-		b = binary.BigEndian.AppendUint64(b, c.group.Keyspace)
-		b = binary.BigEndian.AppendUint32(b, c.group.Shard)
-		for _, v := range []uint64{c.lineage, c.term, c.match.Index, c.match.Term, c.match.Commit} {
-			b = binary.BigEndian.AppendUint64(b, v)
-		}
-	}
-	return b
-}
-
-// answerLen returns the length in bytes of the answer to so many claims.
-func answerLen(claims int) int { return max((claims+7)/8, 1) }
-
 // receiveBeats answers another node's heartbeats until the connection ends.
 func (m *Mux) receiveBeats(conn net.Conn) {
 	defer conn.Close()
@@ -321,36 +310,6 @@ func (m *Mux) receiveBeats(conn net.Conn) {
 			return
 		}
 	}
-}
-
-func readBeat(in io.Reader, before []claim) ([]claim, error) {
-	var head [4]byte
-	if _, err := io.ReadFull(in, head[:]); err != nil {
-		return nil, err
-	}
-	count := binary.BigEndian.Uint32(head[:])
-	switch {
-	case count == sameAgain:
-		return before, nil
-	case count > maxClaims:
-		return nil, fmt.Errorf("cp: a heartbeat for %d groups, the limit is %d", count, maxClaims)
-	}
-	b := make([]byte, claimLen*int(count))
-	if _, err := io.ReadFull(in, b); err != nil {
-		return nil, err
-	}
-	claims := make([]claim, count)
-	for i := range claims {
-		at := b[claimLen*i:]
-		claims[i] = claim{
-			group:   store.GroupID{Keyspace: binary.BigEndian.Uint64(at), Shard: binary.BigEndian.Uint32(at[8:])},
-			lineage: binary.BigEndian.Uint64(at[12:]), term: binary.BigEndian.Uint64(at[20:]),
-			match: Position{
-				Index: binary.BigEndian.Uint64(at[28:]), Term: binary.BigEndian.Uint64(at[36:]), Commit: binary.BigEndian.Uint64(at[44:]),
-			},
-		}
-	}
-	return claims, nil
 }
 
 // deliver passes a leader's heartbeat to the group's member on this node, and reports whether that

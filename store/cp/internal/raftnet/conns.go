@@ -10,30 +10,14 @@ import (
 // trackedConn is a connection that its transport closes when it is closed itself.
 type trackedConn struct {
 	net.Conn
-	owner    *Transport
-	deadline time.Time // of the request that is being sent; zero: none
+	owner *Transport
 }
 
-// leastRate is how many bytes a second a link must transfer, so that a large entry reaches a member.
-// For snapshots Raft expects the same.
-const leastRate = 128 << 10
-
-func (c *trackedConn) SetDeadline(at time.Time) error {
-	c.deadline = at
-	return c.Conn.SetDeadline(at)
-}
-
-// Write extends the deadline by the time that b may take. Raft allows each append the same time,
-// whatever its size, and an entry that never arrives in time would block its group forever.
+// Write records that the group is busy.
 func (c *trackedConn) Write(b []byte) (int, error) {
 	if !c.owner.busy.Load() {
 		c.owner.busy.Store(true)
 		c.owner.mux.wake()
-	}
-	if more := time.Duration(len(b)) * time.Second / leastRate; more > RequestTimeout/10 && !c.deadline.IsZero() {
-		if err := c.SetDeadline(c.deadline.Add(more)); err != nil {
-			return 0, err
-		}
 	}
 	return c.Conn.Write(b)
 }

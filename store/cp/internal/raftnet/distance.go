@@ -34,7 +34,7 @@ func Spacing(trip time.Duration, inFlight int) time.Duration {
 
 // usePipelines offers conn to pipelines until it ends.
 func (s *beatSender) usePipelines(ctx context.Context, conn net.Conn) {
-	c := newSharedConn(ctx, maxUnansweredBytes)
+	c := s.mux.newSharedConn(ctx, s.to, maxUnansweredBytes)
 	s.pipelines.Store(c)
 	defer s.pipelines.Store(nil)
 	c.run(conn)

@@ -3,6 +3,7 @@ package raftnet
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -53,15 +54,31 @@ func (r *rivals) headStart(own *raft.RequestPreVoteRequest) (wait time.Duration)
 func (t *Transport) receivePreVote(rpc raft.RPC, args *raft.RequestPreVoteRequest) (raft.RPCResponse, bool) {
 	resp, ok := t.cfg.Process(rpc)
 	if vote, _ := resp.Response.(*raft.RequestPreVoteResponse); vote != nil && vote.Granted {
-		t.rivals.add(args, 2*t.mux.RoundTrip(string(args.Addr))+t.cfg.Beat/4)
+		t.rivals.add(args, 2*t.mux.RoundTrip(string(args.Addr))+t.mux.Slowness(string(args.Addr))+t.cfg.Beat/4)
 	}
 	return resp, ok
 }
 
+var errAbstains = errors.New("cp: the member leaves this election to the others")
+
 // RequestPreVote asks a member whether it would vote for this one. Two candidates that grant each other's
-// pre-votes would split the real vote, so one of them gets its response late.
+// pre-votes would split the real vote, so one of them gets its response late. During an extended campaign the
+// request is repeated, so that the extension does not delay an election that has become possible.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	err := t.network.RequestPreVote(id, target, args, resp)
+	ask := func() error {
+		if t.cfg.Member.Abstains() {
+			return errAbstains
+		}
+		return t.network.RequestPreVote(id, target, args, resp)
+	}
+	until := time.Now().Add(2 * t.cfg.Member.Backoff()) // Raft draws up to twice its timeout
+	err := ask()
+	for !resp.Granted && resp.Term <= args.Term && time.Now().Before(until) {
+		if sleep.For(t.ctx, BeatsPerTimeout*t.cfg.Beat) != nil || !t.cfg.Member.Polls(args.Term) {
+			break
+		}
+		err = ask()
+	}
 	if wait := t.rivals.headStart(args); err == nil && resp.Granted && wait > 0 {
 		return sleep.For(t.ctx, wait)
 	}
@@ -73,7 +90,7 @@ func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	var longest time.Duration
 	for _, voter := range t.cfg.Member.Voters() {
-		longest = max(longest, t.mux.RoundTrip(voter))
+		longest = max(longest, t.mux.RoundTrip(voter)+t.mux.Slowness(voter))
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Beat+longest)
 	defer cancel()
@@ -86,8 +103,9 @@ func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args
 }
 
 // Connect opens the connections to members that a change of leader needs. It returns true as soon as it has
-// reached enough of the members, and continues with the others.
-func (t *Transport) Connect(ctx context.Context, members []string, enough int) bool {
+// reached enough of the members, and continues with the others. With probe, a member counts only if a request of
+// several packets reaches it.
+func (t *Transport) Connect(ctx context.Context, members []string, enough int, probe bool) bool {
 	t.busy.Store(true) // for dropConnections
 	reached := make(chan bool, len(members))
 	for _, name := range members {
@@ -97,7 +115,7 @@ func (t *Transport) Connect(ctx context.Context, members []string, enough int) b
 		to := raft.ServerAddress(name)
 		t.closeIdleTo(to) // the member may have restarted
 		go t.addIdle(to)  // a heartbeat takes a connection of its own
-		go func() { reached <- t.addIdle(to) }()
+		go func() { reached <- t.addIdle(to) && (!probe || t.probe(to)) }()
 	}
 	for left := len(members); enough > 0 && left > 0; left-- {
 		select {
@@ -110,6 +128,12 @@ func (t *Transport) Connect(ctx context.Context, members []string, enough int) b
 		}
 	}
 	return enough <= 0
+}
+
+// probe reports whether a member responds to a large request. Raft rejects it for its protocol version.
+func (n *network) probe(to raft.ServerAddress) bool {
+	args := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: -1, ID: make([]byte, 10<<10)}}
+	return !broken(n.RequestPreVote("", to, args, new(raft.RequestPreVoteResponse)))
 }
 
 // addIdle opens a connection for later requests, and reports whether it has succeeded.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
@@ -53,6 +54,10 @@ type follower struct {
 	sending       *beatCall      // Raft's own heartbeat that is in progress, or nil
 	confirmations wake.Broadcast // it has confirmed that it follows
 	matchLost     wake.Broadcast // match is no longer valid
+	matched       wake.Broadcast // match has advanced
+	failures      failures
+
+	batch stall.Batch
 
 	paused bool // independent of state, and guarded by followers.mu: see pauseIfSpare
 
@@ -99,7 +104,7 @@ func (f *follower) wanted(term uint64, patience time.Duration) (state followerSt
 	f.wantedAt = time.Now()
 	if f.term != term {
 		f.reset()
-		f.term, f.confirmedAt = term, f.wantedAt
+		f.term, f.confirmedAt, f.failures = term, f.wantedAt, failures{}
 	}
 	return f.state, f.wantedAt.Sub(f.confirmedAt) <= patience
 }
@@ -163,6 +168,7 @@ func (f *follower) acknowledged(args *raft.AppendEntriesRequest, resets uint64) 
 	defer f.mu.Unlock()
 	if f.term == args.Term && f.resets == resets {
 		f.match = positionAfter(args)
+		f.matched.All()
 	}
 }
 
@@ -195,12 +201,16 @@ func (f *follower) sendHeartbeat(send func(*raft.AppendEntriesResponse) error) *
 }
 
 // heartbeat treats one of Raft's heartbeats as the table at [follower] says. Raft pauses after an
-// error, so heartbeat returns one only if the heartbeat is no longer needed. If a majority does not
-// answer this leader, Success is false: Raft then steps down.
+// error, so heartbeat returns one only if the heartbeat is no longer needed. If this leader has lost
+// its majority, Success is false: Raft then steps down.
 func (t *Transport) heartbeat(f *follower, id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	for {
 		*resp = raft.AppendEntriesResponse{Term: args.Term, Success: true}
 		state, fresh := f.wanted(args.Term, t.cfg.Beat*3/2+t.mux.peer(string(id)).beats.slack())
+		if (!fresh || t.Stalled(string(id), args.Term) > 0) && t.cfg.Member.LostMajority() {
+			resp.Success = false
+			return nil
+		}
 		if fresh && state == stateShared {
 			return nil
 		}
@@ -213,10 +223,6 @@ func (t *Transport) heartbeat(f *follower, id raft.ServerID, target raft.ServerA
 		})
 		if fresh {
 			return nil // the answer is only needed to keep the follower fresh
-		}
-		if t.cfg.Member.LostMajority() {
-			resp.Success = false
-			return nil
 		}
 		select {
 		case <-f.confirmations.Next():

@@ -24,6 +24,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
@@ -116,7 +117,7 @@ func (m *Mux) route(ctx context.Context, conn net.Conn) {
 		return
 	}
 	if conn, err := t.track(conn); err == nil {
-		go serve(conn, t.receive)
+		go m.serve(conn, t.cfg.Progress, t.receive)
 	}
 }
 
@@ -151,11 +152,12 @@ func (m *Mux) Open(ctx context.Context, cfg Config) (*Transport, error) {
 	if m.byGroup[cfg.Group] != nil {
 		return nil, &store.Error{Code: store.AlreadyExists, Group: cfg.Group, Msg: "the group is open on this node"}
 	}
+	cfg.Progress = cmp.Or(cfg.Progress, new(stall.Progress))
 	t := &Transport{
 		cfg: cfg, mux: m, conns: make(map[*trackedConn]struct{}),
 		loops: snapshotLoops{group: cfg.Group, report: cfg.SnapshotLoop, members: make(map[raft.ServerID]*snapshotRun)},
 	}
-	t.network = &network{node: cfg.Node, connect: t.connect}
+	t.network = &network{node: cfg.Node, mux: m, connect: t.connect}
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	m.byGroup[cfg.Group] = t
 	m.ordered = append(m.ordered, t)
@@ -183,7 +185,7 @@ func (m *Mux) groups() []*Transport {
 
 // dial opens a connection to the member of a group on another node.
 func (m *Mux) dial(ctx context.Context, to string, group store.GroupID, lineage uint64) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout+4*m.RoundTrip(to))
 	defer cancel()
 	conn, err := m.ep.Dial(ctx, to, link.Raft)
 	if err != nil {
@@ -350,7 +352,7 @@ func (m *Mux) runPeers(ctx context.Context) {
 		}
 		for name := range needed {
 			if needed[name] && stops[name] == nil {
-				p := peer{&beatSender{mux: m, to: name}, newAppendSender(), newTermSender(name)}
+				p := peer{&beatSender{mux: m, to: name}, newAppendSender(m, name), newTermSender(name)}
 				life, stop := context.WithCancel(ctx)
 				stops[name] = stop
 				m.setPeer(name, p)

@@ -199,7 +199,7 @@ func (p *pipeline) bulkConn() *sharedConn {
 	if c := p.follower.bulk.Load(); c != nil {
 		return c
 	}
-	c := newSharedConn(p.shared.ctx, MaxBytesInFlight)
+	c := p.trans.mux.newSharedConn(p.shared.ctx, string(p.id), MaxBytesInFlight)
 	p.follower.bulk.Store(c)
 	go func() {
 		defer p.follower.bulk.CompareAndSwap(c, nil)
@@ -257,14 +257,15 @@ func (p *pipeline) deliverAccepted() *pipelinedAppend {
 	}
 }
 
-// complete waits for the response to the oldest append in flight. The time limit allows for a dial and a slow link.
+// complete waits for the response to the oldest append in flight.
 func (p *pipeline) complete(a *pipelinedAppend) {
 	if mutant.AckWhenSent {
 		a.resp.Success = true
 		return
 	}
-	limit := RequestTimeout + 2*p.trans.mux.RoundTrip(string(p.id)) + time.Duration(sizeOf(&a.args))*time.Second/leastRate
-	if a.err = a.conn.await(p.ctx, a.answered, limit, &a.resp); a.err == nil && a.tapped != nil {
+	a.err = a.conn.await(p.ctx, a.answered, &a.resp)
+	p.trans.noteAttempt(string(p.id), a.args.Term, a.err)
+	if a.err == nil && a.tapped != nil {
 		p.trans.cfg.Tap.ReceiveAck(string(p.id), a.tapped.contain)
 	}
 }

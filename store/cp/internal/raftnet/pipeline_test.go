@@ -27,8 +27,9 @@ func (plainLog) Grown() (<-chan struct{}, uint64)                        { retur
 // leadingMember never gives an append up.
 type leadingMember struct{ idleMember }
 
-func (leadingMember) Stale(uint64, string) bool { return false }
-func (leadingMember) LostMajority() bool        { return false }
+func (leadingMember) Abstains() bool         { return false }
+func (leadingMember) Backoff() time.Duration { return 0 }
+func (leadingMember) LostMajority() bool     { return false }
 
 // fakeFollower accepts the appends that continue its log.
 type fakeFollower struct {
@@ -203,7 +204,7 @@ func TestFailedPipelineNeverBlocksItsSender(t *testing.T) {
 
 		select {
 		case <-returned:
-		case <-time.After(2 * RequestTimeout):
+		case <-time.After(time.Second + 2*RequestTimeout): // the follower reports progress for a second
 			t.Fatal("the sender is blocked")
 		}
 		if a := <-p.Consumer(); a.Response().Success {
@@ -239,5 +240,28 @@ func TestRaftReplicatesAfterItsPipelineHasFailed(t *testing.T) {
 		if f.last.Load() != ra.LastIndex() {
 			t.Errorf("the follower has %d of %d entries", f.last.Load(), ra.LastIndex())
 		}
+	})
+}
+
+// Two appends are in flight, and only the first reaches the follower. Its response must not count for the second.
+func TestEachAppendInAPipelineNeedsItsOwnResponse(t *testing.T) {
+	onTwoNodes(t, func(t *testing.T, n *twoNodes) {
+		f := new(fakeFollower)
+		p := mustPipeline(t, n.openDistant(f))
+		between := time.After(longTrip * 5 / 8) // the two arrivals
+		sendSizes(p, []int{1})
+		<-time.After(longTrip / 4)
+		_, _ = p.AppendEntries(&raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 1, PrevLogTerm: 1, Entries: []*raft.Log{{Index: 2, Term: 1}}}, nil)
+		<-between
+		if err := n.network.Rules().Set([]link.Rule{{From: "n1", To: "n2", Action: link.Hole}}); err != nil {
+			t.Fatal(err)
+		}
+
+		first, second := (<-p.Consumer()).Response().Success, (<-p.Consumer()).Response().Success
+
+		if !first || second || f.last.Load() != 1 {
+			t.Errorf("accepted: %v and %v; the follower has %d entries", first, second, f.last.Load())
+		}
+		n.setLink(longTrip, link.Pass)
 	})
 }

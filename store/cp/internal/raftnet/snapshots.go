@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -35,6 +36,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 		t.catchUps.begin(id, args)
 		var counting time.Duration
 		counting, err = t.sendSnapshot(id, target, args, resp, data)
+		t.noteAttempt(string(id), args.Term, err)
 		t.catchUps.sent(id, err == nil && resp.Success)
 		rest = countingRest * counting
 	}
@@ -60,11 +62,13 @@ func (t *Transport) sendSnapshot(id raft.ServerID, target raft.ServerAddress, ar
 			return counting, err
 		}
 	}
-	began, patience := time.Now(), t.loops.patience(id)
-	switch err = c.sendSnapshot(args, resp, data, patience); {
-	case err != nil && time.Since(began) >= patience: // the decoder does not wrap the error of a deadline
-		t.loops.timedOut(id)
-	case err == nil && resp.Success:
+	progress := func(report, time.Duration) bool {
+		t.noteProgress(id, args.Term)
+		t.followers.get(string(id)).confirmed(args.Term, time.Now(), false) // its Raft takes no heartbeat meanwhile
+		return true
+	}
+	err = t.exchange(c, request{kind: installSnapshot, args: args, resp: resp, snapshot: data, size: args.Size, progress: progress})
+	if err == nil && resp.Success {
 		t.loops.installed(id)
 	}
 	return counting, err
@@ -121,6 +125,15 @@ func (c *catchUps) sent(id raft.ServerID, installed bool) {
 	}
 }
 
+// advanced records that a member is still receiving something.
+func (c *catchUps) advanced(id raft.ServerID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if m := c.members[id]; m != nil {
+		m.heard = time.Now()
+	}
+}
+
 // appended records that a member has taken an append. It has caught up if it now has all entries that
 // were committed when the append was made.
 func (c *catchUps) appended(id raft.ServerID, args *raft.AppendEntriesRequest) {
@@ -135,13 +148,13 @@ func (c *catchUps) appended(id raft.ServerID, args *raft.AppendEntriesRequest) {
 
 // Needed returns the first entry that a member needs to catch up after a snapshot, or the greatest
 // index if there is none. It gives up on members that need an entry before floor, and on those that
-// have taken nothing for maxStall.
+// have taken nothing for stall.MaxPatience.
 func (t *Transport) Needed(floor uint64) uint64 {
 	c, needed := &t.catchUps, uint64(math.MaxUint64)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for id, m := range c.members {
-		if m.index < floor || !m.sending && time.Since(m.heard) > maxStall || t.cfg.Member.Stale(m.term, string(id)) {
+		if m.index < floor || !m.sending && time.Since(m.heard) > stall.MaxPatience || t.cfg.Member.Stale(m.term, string(id)) {
 			delete(c.members, id)
 		} else {
 			needed = min(needed, m.index)
@@ -164,9 +177,6 @@ const (
 // Either entries are removed from the log faster than a snapshot can be sent, or the member runs a
 // release that refuses entries after a snapshot (hashicorp/raft#697). Raft would
 // continue at full speed, so such a loop is reported and slowed down.
-//
-// A member with a slow disk may also respond too late. While writes go on, each stream is newer than
-// the one that it has just installed, so it would never succeed. It gets more time for each attempt.
 type snapshotLoops struct {
 	group  store.GroupID
 	report func(group store.GroupID, member string, count int)
@@ -177,16 +187,15 @@ type snapshotLoops struct {
 
 // snapshotRun describes the snapshots that were sent to a member since it last took a log entry.
 type snapshotRun struct {
-	count    int           // of those that were installed
-	last     time.Time     // when the last one was installed
-	wait     time.Duration // between that one and the next
-	patience time.Duration // how long the member may take to respond
+	count int           // of those that were installed
+	last  time.Time     // when the last one was installed
+	wait  time.Duration // between that one and the next
 }
 
 // runOf returns the run of a member, which it begins if necessary. The caller holds mu.
 func (l *snapshotLoops) runOf(id raft.ServerID) *snapshotRun {
 	if l.members[id] == nil {
-		l.members[id] = &snapshotRun{patience: RequestTimeout}
+		l.members[id] = new(snapshotRun)
 	}
 	return l.members[id]
 }
@@ -206,13 +215,6 @@ func (l *snapshotLoops) installed(id raft.ServerID) {
 	}
 }
 
-func (l *snapshotLoops) timedOut(id raft.ServerID) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	run := l.runOf(id)
-	run.patience = min(2*run.patience, lastLoopWait)
-}
-
 // appended records that a member has taken an append, which ends its run.
 func (l *snapshotLoops) appended(id raft.ServerID) {
 	l.mu.Lock()
@@ -226,10 +228,4 @@ func (l *snapshotLoops) wait(id raft.ServerID) time.Duration {
 	defer l.mu.Unlock()
 	run := l.runOf(id)
 	return max(time.Until(run.last.Add(run.wait)), 0)
-}
-
-func (l *snapshotLoops) patience(id raft.ServerID) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.runOf(id).patience
 }

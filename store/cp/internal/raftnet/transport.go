@@ -11,14 +11,16 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
 const (
-	// RequestTimeout limits the time for one Raft request over the network.
+	// RequestTimeout limits the time for which a request makes no progress.
 	RequestTimeout = 2 * time.Second
 	// BeatsPerTimeout is how many shared heartbeats there are in a heartbeat time-out.
 	BeatsPerTimeout = 3
@@ -39,6 +41,9 @@ type Config struct {
 	Log     Log
 	Tap     tap.Port
 	Rounds  *groupcommit.Rounds // of the node; optional
+	Version *clusterversion.Local
+	// Progress, if not nil, is noted while slow requests of the group advance.
+	Progress *stall.Progress
 	// Process answers a request of another member. It returns false if the member is ending.
 	Process func(raft.RPC) (raft.RPCResponse, bool)
 	// Requests is the channel from which Raft takes what Process has let through.
@@ -71,8 +76,15 @@ type Member interface {
 	// Stale reports whether a request to a peer is no longer needed, because the member does not
 	// lead in that term any more or the peer was removed.
 	Stale(term uint64, peer string) bool
-	// LostMajority reports whether the member leads and a majority no longer answers it.
+	// LostMajority reports whether the member leads and must step down, because a majority no longer responds or
+	// takes its entries.
 	LostMajority() bool
+	// Abstains reports whether the member leaves the next election to the others.
+	Abstains() bool
+	// Backoff returns by how much the member's campaigns are extended.
+	Backoff() time.Duration
+	// Polls reports whether the member is a candidate that still needs pre-votes for a term.
+	Polls(term uint64) bool
 	// Heartbeat processes a shared heartbeat. pause is the longest recent pause between two of them.
 	// It returns false if the member does not follow that leader in that term.
 	Heartbeat(leader string, term uint64, match Position, pause time.Duration) bool
@@ -151,7 +163,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if IsHeartbeat(args) {
 		return t.heartbeat(f, id, target, args, resp)
 	}
-	if err := t.load(args); err != nil {
+	if err := t.load(f, args); err != nil {
 		return err
 	}
 	args.LeaderCommitIndex = t.cfg.Log.Persisted(args.LeaderCommitIndex)
@@ -163,6 +175,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 			return nil
 		}
 		err := t.sendAppend(id, target, args, resp)
+		t.noteAttempt(string(id), args.Term, err)
 		if err == nil && resp.Success {
 			t.noteAccepted(f, id, args, resets)
 			t.pauseIfSpare(string(id), f, args)
@@ -178,6 +191,9 @@ func (t *Transport) noteAccepted(f *follower, id raft.ServerID, args *raft.Appen
 	t.loops.appended(id)
 	t.catchUps.appended(id, args)
 	f.acknowledged(args, resets)
+	if len(args.Entries) > 0 {
+		t.cfg.Progress.Note()
+	}
 }
 
 // maxIdle is the longest time for which awaitEntries keeps Raft from checking again whether there
@@ -206,11 +222,11 @@ func (t *Transport) awaitEntries(ctx context.Context, last uint64, changed <-cha
 	}
 }
 
-// load cuts an append to maxAppendBytes, and reads the data of the entries that remain. Raft sends the
+// load cuts an append to the follower's batch size, and reads the data of the entries that remain. Raft sends the
 // others afterwards.
-func (t *Transport) load(args *raft.AppendEntriesRequest) (err error) {
+func (t *Transport) load(f *follower, args *raft.AppendEntriesRequest) (err error) {
 	if len(args.Entries) > 0 {
-		args.Entries, err = t.cfg.Log.Load(args.Entries, maxAppendBytes)
+		args.Entries, err = t.cfg.Log.Load(args.Entries, uint64(f.batch.Size(maxAppendBytes)))
 	}
 	return err
 }
@@ -242,12 +258,42 @@ func (t *Transport) sendAppend(id raft.ServerID, target raft.ServerAddress, args
 	t.cfg.Tap.SendEntries(string(id), entries)
 	err := t.mux.peer(string(target)).sendShared(t, args, resp)
 	if errors.Is(err, errNotShared) {
-		err = t.network.AppendEntries(id, target, args, resp)
+		err = t.sendUnshared(id, target, args, resp)
+	} else if broken(err) {
+		t.closeIdleTo(target) // they may have died with the shared connection
 	}
 	if entries != nil && err == nil {
 		t.cfg.Tap.ReceiveAck(string(id), entries.contain)
 	}
 	return err
+}
+
+// sendUnshared sends an append over a connection of the group, and adapts the size of later appends to the time
+// that it took to arrive. The follower's disk does not count, because smaller appends would only need more syncs.
+func (t *Transport) sendUnshared(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	var transit time.Duration
+	progress := func(r report, age time.Duration) bool {
+		if r == arriving {
+			transit = age
+		}
+		t.noteProgress(id, args.Term)
+		return !t.cfg.Member.Stale(args.Term, string(id))
+	}
+	size := sizeOf(args)
+	err := t.call(target, request{kind: appendEntries, args: args, resp: resp, size: int64(size), progress: progress})
+	if batch := &t.followers.get(string(id)).batch; err == nil {
+		batch.Done(size, transit)
+	} else if transit > 0 {
+		batch.Failed()
+	}
+	return err
+}
+
+// noteProgress records a progress report for an append or a snapshot.
+func (t *Transport) noteProgress(id raft.ServerID, term uint64) {
+	t.cfg.Progress.Note()
+	t.catchUps.advanced(id)
+	t.noteAttempt(string(id), term, nil)
 }
 
 // RequestVote asks a member for its vote, and reports the request and its answer.

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
+
+	"github.com/dialkv/dialkv/internal/sys/stall"
 )
 
 // network sends Raft's requests to other members of a group and receives theirs. It uses the
@@ -20,9 +22,11 @@ import (
 //
 // A request is a byte with its kind, and its fields. The response is an error text and the
 // response's fields. All but the byte is msgpack. A connection carries one request at a time. The
-// data of a snapshot follows the request, and then the connection is closed.
+// data of a snapshot follows the request, and then the connection is closed. Progress reports may precede a
+// response (progress.go).
 type network struct {
 	node    string
+	mux     *Mux
 	connect func(member string) (net.Conn, error)
 
 	mu   sync.Mutex
@@ -64,8 +68,24 @@ func releasedEncoding() *codec.MsgpackHandle {
 // peerConn is a connection to another member.
 type peerConn struct {
 	net.Conn
-	dec *codec.Decoder
+	member string
+	in     *bufio.Reader
+	dec    *codec.Decoder
 }
+
+// request is an outgoing request.
+type request struct {
+	kind       byte
+	args, resp any
+	// snapshot follows args, and is closed as soon as it was sent.
+	snapshot io.Reader
+	// size is that of the entries or the snapshot.
+	size int64
+	// progress, if not nil, is called for each progress report. The request is abandoned if it returns false.
+	progress func(r report, age time.Duration) bool
+}
+
+var errAbandoned = errors.New("cp: the request is no longer needed")
 
 // remoteError is the error text of a response. The connection can be used again.
 type remoteError string
@@ -73,19 +93,20 @@ type remoteError string
 func (e remoteError) Error() string { return string(e) }
 
 func (n *network) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	return n.call(to, appendEntries, args, resp)
+	return n.call(to, request{kind: appendEntries, args: args, resp: resp, size: int64(sizeOf(args))})
 }
 
 func (n *network) RequestVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return n.call(to, requestVote, args, resp)
+	return n.call(to, request{kind: requestVote, args: args, resp: resp})
 }
 
 func (n *network) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return n.call(to, requestPreVote, args, resp)
+	return n.call(to, request{kind: requestPreVote, args: args, resp: resp})
 }
 
 func (n *network) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return n.call(to, timeoutNow, args, resp)
+	inTime := func(_ report, age time.Duration) bool { return age < RequestTimeout } // Raft accepts no entries meanwhile
+	return n.call(to, request{kind: timeoutNow, args: args, resp: resp, progress: inTime})
 }
 
 func (n *network) LocalAddr() raft.ServerAddress { return raft.ServerAddress(n.node) }
@@ -94,18 +115,14 @@ func (n *network) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte { 
 
 func (n *network) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// call sends a request and waits for the response, for RequestTimeout at most.
-func (n *network) call(to raft.ServerAddress, kind byte, args, resp any) error {
+// call sends a request and waits for the response as long as the member reports progress.
+func (n *network) call(to raft.ServerAddress, r request) error {
 	c, err := n.conn(to)
 	if err != nil {
 		return err
 	}
-	_ = c.SetDeadline(time.Now().Add(RequestTimeout))
-	err = sendRequest(c, kind, args)
-	if err == nil {
-		err = c.receive(resp)
-	}
-	if refusal := remoteError(""); err != nil && !errors.As(err, &refusal) {
+	err = n.exchange(c, r)
+	if broken(err) {
 		_ = c.Close()
 		n.closeIdleTo(to) // they lead to the same process, which may have ended
 		return err
@@ -132,7 +149,8 @@ func (n *network) dial(to raft.ServerAddress) (*peerConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &peerConn{c, codec.NewDecoder(bufio.NewReaderSize(c, 512), decoding)}, nil
+	in := bufio.NewReaderSize(c, 512)
+	return &peerConn{c, string(to), in, codec.NewDecoder(in, decoding)}, nil
 }
 
 func (n *network) keep(to raft.ServerAddress, c *peerConn) {
@@ -170,34 +188,59 @@ func (n *network) closeIdle() {
 	clear(n.idle)
 }
 
-// maxStall is how long the receiver of a snapshot may take none of its data.
-const maxStall = 30 * time.Second
-
-// sendSnapshot sends a request and the data of a snapshot, closes data, and waits for the response.
-// The receiver may take patience to respond, and longer if the snapshot is large.
-func (c *peerConn) sendSnapshot(args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader, patience time.Duration) error {
-	patience = max(patience, time.Duration(args.Size/leastRate)*time.Second)
-	out := steadyWriter{c, min(patience, maxStall)}
-	if err := sendRequest(out, installSnapshot, args); err != nil {
-		return err
+// exchange sends a request over c and receives its response.
+func (n *network) exchange(c *peerConn, r request) error {
+	limit, reported := n.mux.silenceLimit(c.member, r.size), n.mux.reportsProgress()
+	if r.snapshot != nil && !reported {
+		limit += stall.MaxPatience // for the installation
 	}
-	if _, err := io.Copy(out, data); err != nil {
-		return err
+	if r.size <= maxSharedAppend || !reported {
+		out := stall.Writer{To: c, SetDeadline: c.SetWriteDeadline, Limit: stall.Limit{Silence: min(limit, stall.MaxPatience)}}
+		if err := r.send(&out); err != nil {
+			return err
+		}
+		return n.awaitResponse(c, r, limit)
 	}
-	release(data)
-	_ = c.SetDeadline(time.Now().Add(patience))
-	return c.receive(resp)
+	// Reports must be read while the write blocks. A failure of either direction ends the other.
+	_ = c.SetWriteDeadline(time.Time{})
+	sent := make(chan error, 1)
+	go func() { sent <- c.closeIfBroken(r.send(c)) }()
+	err := c.closeIfBroken(n.awaitResponse(c, r, limit))
+	return errors.Join(err, <-sent)
 }
 
-// steadyWriter gives each write to a connection a time limit of its own.
-type steadyWriter struct {
-	conn  net.Conn
-	limit time.Duration
+// closeIfBroken closes c after any error but a remoteError, and returns err.
+func (c *peerConn) closeIfBroken(err error) error {
+	if broken(err) {
+		_ = c.Close()
+	}
+	return err
 }
 
-func (w steadyWriter) Write(b []byte) (int, error) {
-	_ = w.conn.SetDeadline(time.Now().Add(w.limit))
-	return w.conn.Write(b)
+// broken reports whether a request has failed without a response.
+func broken(err error) bool {
+	_, responded := errors.AsType[remoteError](err)
+	return err != nil && !responded
+}
+
+// awaitResponse reads progress reports until the response arrives. It fails after a silence of at least limit.
+func (n *network) awaitResponse(c *peerConn, r request, limit time.Duration) error {
+	began, patience := time.Now(), stall.Patience{Least: limit}
+	for {
+		_ = c.SetReadDeadline(time.Now().Add(patience.Next()))
+		next, err := c.in.ReadByte()
+		if err != nil {
+			return err
+		}
+		if report(next) != arriving && report(next) != processing {
+			_ = c.in.UnreadByte()
+			return c.receive(r.resp)
+		}
+		n.mux.noteSlow(c.member, time.Since(began))
+		if r.progress != nil && !r.progress(report(next), time.Since(began)) {
+			return errAbandoned
+		}
+	}
 }
 
 // receive receives the response to a request.
@@ -227,11 +270,16 @@ var messages = sync.Pool{New: func() any {
 	return m
 }}
 
-// sendRequest sends a request.
-func sendRequest(to io.Writer, kind byte, args any) error {
+// send writes the request.
+func (r request) send(to io.Writer) error {
 	m := messages.Get().(*message)
-	m.WriteByte(kind)
-	return m.send(to, args)
+	m.WriteByte(r.kind)
+	err := m.send(to, r.args)
+	if err == nil && r.snapshot != nil {
+		_, err = io.Copy(to, r.snapshot)
+		release(r.snapshot)
+	}
+	return err
 }
 
 // send encodes the parts, sends the message, and frees it.
@@ -249,31 +297,24 @@ func (m *message) send(to io.Writer, parts ...any) error {
 	return err
 }
 
-// serve processes the requests of an incoming connection, until it ends or process returns false.
-func serve(c net.Conn, process func(raft.RPC) (raft.RPCResponse, bool)) {
+// serve processes the requests of an incoming connection, until it ends or process returns false. It notes the
+// progress of slow requests.
+func (m *Mux) serve(c net.Conn, progress *stall.Progress, process func(raft.RPC) (raft.RPCResponse, bool)) {
 	defer c.Close()
-	source := &requestReader{conn: c}
+	source := &requestReader{conn: c, report: func(r report, age time.Duration) {
+		progress.Note()
+		m.noteSlow(c.RemoteAddr().String(), age)
+		if m.reportsProgress() {
+			_ = c.SetWriteDeadline(time.Now().Add(maxSilence))
+			_, _ = c.Write([]byte{byte(r)}) // after an error the response fails, too
+		}
+	}}
 	in := bufio.NewReaderSize(source, requestBuffer)
 	dec := codec.NewDecoder(in, decoding)
-	for {
-		source.inRequest = false
-		kind, err := in.ReadByte()
-		if err != nil {
+	for source.begin(in) == nil {
+		resp, ok := processRequest(in, dec, process)
+		if source.end(); !ok {
 			return
-		}
-		source.inRequest = true
-		rpc, err := receiveRequest(kind, in, dec)
-		if err != nil {
-			return
-		}
-		resp, ok := process(rpc)
-		if !ok {
-			return
-		}
-		if rpc.Reader != nil { // the sender reads the response only after it has sent the whole snapshot
-			if _, err := io.Copy(io.Discard, rpc.Reader); err != nil {
-				return
-			}
 		}
 		text := ""
 		if resp.Error != nil {
@@ -286,31 +327,19 @@ func serve(c net.Conn, process func(raft.RPC) (raft.RPCResponse, bool)) {
 	}
 }
 
-// maxSilence is how long a sender may pause within a request. Raft reads a snapshot on its main
-// goroutine, so the member does not vote until the snapshot has arrived or has failed.
-const maxSilence = 2 * RequestTimeout
-
-// requestReader reads an incoming connection. It waits without a limit between two requests, and for
-// maxSilence within one. After an error all reads fail.
-type requestReader struct {
-	conn      net.Conn
-	inRequest bool
-	limited   bool // conn has a read deadline
-	err       error
-}
-
-func (r *requestReader) Read(b []byte) (n int, err error) {
-	switch {
-	case r.err != nil:
-		return 0, r.err
-	case r.inRequest:
-		_ = r.conn.SetReadDeadline(time.Now().Add(maxSilence))
-	case r.limited:
-		_ = r.conn.SetReadDeadline(time.Time{})
+// processRequest reads a request whose first byte has arrived, and processes it. It returns false if there is no
+// response.
+func processRequest(in *bufio.Reader, dec *codec.Decoder, process func(raft.RPC) (raft.RPCResponse, bool)) (raft.RPCResponse, bool) {
+	kind, _ := in.ReadByte()
+	rpc, err := receiveRequest(kind, in, dec)
+	if err != nil {
+		return raft.RPCResponse{}, false
 	}
-	r.limited = r.inRequest
-	n, r.err = r.conn.Read(b)
-	return n, r.err
+	resp, ok := process(rpc)
+	if ok && rpc.Reader != nil { // the sender expects the response after the whole snapshot
+		_, err = io.Copy(io.Discard, rpc.Reader)
+	}
+	return resp, ok && err == nil
 }
 
 // receiveRequest reads the fields of a request of the given kind.

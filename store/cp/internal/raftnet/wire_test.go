@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/dialkv/dialkv/internal/sys/stall"
 )
 
 // library is raft.NetworkTransport, as earlier releases use it, on a loopback address.
@@ -47,7 +49,7 @@ func listen(t *testing.T) net.Listener {
 
 func newNetwork(t *testing.T) *network {
 	t.Helper()
-	n := &network{connect: func(to string) (net.Conn, error) { return net.Dial("tcp", to) }}
+	n := &network{mux: NewMux(nil), connect: func(to string) (net.Conn, error) { return net.Dial("tcp", to) }}
 	t.Cleanup(n.closeIdle)
 	return n
 }
@@ -59,7 +61,7 @@ func (n *network) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args *
 		return err
 	}
 	defer c.Close()
-	return c.sendSnapshot(args, resp, data, RequestTimeout)
+	return n.exchange(c, request{kind: installSnapshot, args: args, resp: resp, snapshot: data, size: args.Size})
 }
 
 // caller sends requests, as both transports do.
@@ -152,7 +154,7 @@ func TestRequestsOfEarlierReleasesAreUnderstood(t *testing.T) {
 			if err != nil {
 				return
 			}
-			go serve(c, func(rpc raft.RPC) (raft.RPCResponse, bool) { return (<-answers)(rpc), true })
+			go NewMux(nil).serve(c, new(stall.Progress), func(rpc raft.RPC) (raft.RPCResponse, bool) { return (<-answers)(rpc), true })
 		}
 	}()
 	exchange(t, newLibrary(t), ln.Addr().String(), func(respond func(raft.RPC) raft.RPCResponse) { answers <- respond })
@@ -162,10 +164,10 @@ func TestRequestsOfEarlierReleasesAreUnderstood(t *testing.T) {
 // process before it were idle.
 func TestConnectionsToAnEndedProcessAreClosedTogether(t *testing.T) {
 	var ends []net.Conn
-	n := &network{connect: func(string) (net.Conn, error) {
+	n := &network{mux: NewMux(nil), connect: func(string) (net.Conn, error) {
 		here, there := net.Pipe()
 		ends = append(ends, there)
-		go serve(there, func(raft.RPC) (raft.RPCResponse, bool) {
+		go NewMux(nil).serve(there, new(stall.Progress), func(raft.RPC) (raft.RPCResponse, bool) {
 			return raft.RPCResponse{Response: new(raft.TimeoutNowResponse)}, true
 		})
 		return here, nil

@@ -149,7 +149,7 @@ func (b *balancerTerm) obstacle(t shard.Topology, statuses map[string]*kvpb.Stat
 	switch {
 	case !b.cfg.Catalog.Version().Allows(clusterversion.Balancing): // earlier releases cannot call off a move
 		return "the upgrade is not finished"
-	case len(b.cfg.FaultRules()) > 0: // experiments must show only the effect of their faults
+	case b.cfg.inExperiment(): // experiments must show only the effect of their faults
 		return "links are blocked or delayed by injected faults"
 	case len(shard.Repair(t, func(string) bool { return true })) > 0:
 		return "groups are being repaired"

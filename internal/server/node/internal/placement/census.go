@@ -61,7 +61,7 @@ func (s *census) voter(g ledGroup, name string) shard.Voter {
 	}
 	if r := peers.ReplicaOf(s.statuses[name], g.status.Group); r != nil {
 		v.Applied = r.GetApplied()
-		v.LastResort = v.LastResort || v.Applied+shard.MaxLag < g.status.Applied
+		v.LastResort = v.LastResort || v.Applied+shard.MaxLag < g.status.Applied || g.replica.Lags(name)
 	}
 	for _, id := range s.led[name] {
 		if id.Keyspace == g.status.Group.Keyspace {
@@ -87,5 +87,5 @@ func (s *census) assign(g ledGroup, to, reason string) transfer {
 	if id := g.status.Group; id != store.CatalogGroup {
 		s.led[to] = append(s.led[to], id)
 	}
-	return transfer{g, to, reason}
+	return transfer{ledGroup: g, to: to, reason: reason}
 }

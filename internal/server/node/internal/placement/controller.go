@@ -46,6 +46,14 @@ type Config struct {
 	Logger *slog.Logger
 }
 
+// inExperiment reports whether links are cut, delayed or lossy on purpose. Narrow or stalling links do not count:
+// they stand for slow hardware, on which balancing must work.
+func (c *Config) inExperiment() bool {
+	return slices.ContainsFunc(c.FaultRules(), func(r link.Rule) bool {
+		return r.Action != link.Pass || r.Delay+r.Jitter > 0 || r.Loss+r.Duplicate+r.Reorder > 0
+	})
+}
+
 // Controller does one node's part in changing the members and the leaders of groups.
 type Controller struct {
 	cfg      Config

@@ -16,7 +16,8 @@ import (
 	"github.com/dialkv/dialkv/store/cp"
 )
 
-const transferWait = 5 * time.Second // for a leadership to change hands
+// transferWait limits a transfer of leadership. Its steps have shorter limits, which grow on slow hardware.
+const transferWait = 10 * time.Second
 
 // otherVoters returns the voters of a group except for this node.
 func otherVoters(s store.Status) []string {
@@ -44,30 +45,43 @@ func (c *Controller) transferLeadership(ctx context.Context, r *cp.Replica) erro
 	ctx, cancel := context.WithTimeout(ctx, transferWait)
 	defer cancel()
 	g := c.describe(r)
-	to, ok := c.successorOf(ctx, g)
+	successors := shard.Successors(c.askVoters(ctx, g))
 	// A voter whose removal is the next step would hand the leadership back.
-	if move := g.keyspace.Move(g.status.Group.Shard); !ok || len(move.Newcomers()) == 0 && slices.Contains(move.Leaving, to.Name) {
+	if move := g.keyspace.Move(g.status.Group.Shard); len(move.Newcomers()) == 0 {
+		successors = slices.DeleteFunc(successors, func(name string) bool { return slices.Contains(move.Leaving, name) })
+	}
+	if len(successors) == 0 {
 		return errLater
 	}
-	return r.Transfer(ctx, to.Name)
+	return r.DrainTo(ctx, successors)
 }
 
 // Successor returns the best voter to take over a group that this node leads. It returns false if all others are
 // silent, drained or not ready.
 func (c *Controller) Successor(ctx context.Context, r *cp.Replica) (shard.Voter, bool) {
-	return c.successorOf(ctx, c.describe(r))
+	return shard.Successor(c.askVoters(ctx, c.describe(r)))
 }
 
-func (c *Controller) successorOf(ctx context.Context, g ledGroup) (shard.Voter, bool) {
+// askVoters returns the voters that could take over a group, with their current status.
+func (c *Controller) askVoters(ctx context.Context, g ledGroup) []shard.Voter {
 	census := c.newCensus()
 	census.ask(ctx, otherVoters(g.status))
-	return shard.Successor(census.voters(g))
+	return census.voters(g)
 }
 
 // transfer is a planned transfer of a leadership.
 type transfer struct {
 	ledGroup
 	to, reason string
+	// successors is set if this node is about to stop. It begins with to, and has the voters to try next.
+	successors []string
+}
+
+func (t transfer) run(ctx context.Context) error {
+	if t.successors != nil {
+		return t.replica.DrainTo(ctx, t.successors)
+	}
+	return t.replica.Transfer(ctx, t.to)
 }
 
 // transferAll makes the transfers at the same time, and returns how many have succeeded.
@@ -78,13 +92,14 @@ func (c *Controller) transferAll(ctx context.Context, plan []transfer) int {
 	var succeeded atomic.Int32
 	for _, t := range plan {
 		running.Go(func() {
-			err := t.replica.Transfer(ctx, t.to)
-			c.cfg.Logger.Info("leadership is transferred", "node", c.cfg.Node, "group", t.status.Group.String(), "to", t.to, "reason", t.reason, "error", err)
-			if err == nil {
-				succeeded.Add(1)
-			} else {
+			log := c.cfg.Logger.With("node", c.cfg.Node, "group", t.status.Group.String(), "reason", t.reason)
+			if err := t.run(ctx); err != nil {
+				log.Info("leadership transfer failed", "to", t.to, "leader", t.replica.Status().Leader, "error", err)
 				c.avoided.add(t.to, avoidTime)
+				return
 			}
+			log.Info("leadership is transferred", "to", t.replica.Status().Leader)
+			succeeded.Add(1)
 		})
 	}
 	running.Wait()
@@ -103,8 +118,10 @@ func (c *Controller) Resign(ctx context.Context) {
 	census.ask(ctx, nodes)
 	var plan []transfer
 	for _, g := range groups {
-		if to, ok := shard.Successor(census.voters(g)); ok {
-			plan = append(plan, census.assign(g, to.Name, "stop"))
+		if successors := shard.Successors(census.voters(g)); len(successors) > 0 {
+			t := census.assign(g, successors[0], "stop")
+			t.successors = successors
+			plan = append(plan, t)
 		}
 	}
 	c.transferAll(ctx, plan)

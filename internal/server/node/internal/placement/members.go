@@ -51,7 +51,7 @@ func (c *Controller) handOver(ctx context.Context, r *cp.Replica, target []strin
 	defer cancel()
 	g := c.describe(r)
 	g.status.Members = slices.DeleteFunc(g.status.Members, func(name string) bool { return !slices.Contains(target, name) })
-	to, ok := c.successorOf(ctx, g)
+	to, ok := shard.Successor(c.askVoters(ctx, g))
 	return ok && !to.LastResort && r.Transfer(ctx, to.Name) == nil
 }
 

@@ -25,7 +25,7 @@ const (
 )
 
 // SteerLeaders transfers the leaderships of this node for which there is a [shard.Motive], until ctx ends. It does
-// not balance while links are cut or slowed on purpose, so that experiments show only the effect of their faults.
+// not balance while links are cut or delayed on purpose, so that experiments show only the effect of their faults.
 func (c *Controller) SteerLeaders(ctx context.Context) error {
 	spreadAt := time.Now().Add(spreadPeriod)
 	for pause := steerPeriod; sleep.For(ctx, pause) == nil; {
@@ -35,7 +35,7 @@ func (c *Controller) SteerLeaders(ctx context.Context) error {
 		switch {
 		case c.cfg.Catalog.BalancingPaused():
 			least = shard.ForDisk
-		case spreadDue && len(c.cfg.FaultRules()) == 0:
+		case spreadDue && !c.cfg.inExperiment():
 			least = shard.ForBalance
 		}
 		if !c.RefusesToLead() && c.steer(ctx, least) {

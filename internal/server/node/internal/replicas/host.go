@@ -217,10 +217,8 @@ const apOpenTime = 3 * time.Second
 // openDelay is the pause between groups that are opened together, so that they do not
 // all elect at the same instant.
 func (h *Host) openDelay() time.Duration {
-	if d := h.cfg.Timing.Heartbeat; d > 0 {
-		return d / 8
-	}
-	return 40 * time.Millisecond
+	const longest = 40 * time.Millisecond
+	return min(cmp.Or(h.cfg.Timing.Heartbeat/8, longest), longest)
 }
 
 // start keeps a replica open from now on, the first time after a delay.

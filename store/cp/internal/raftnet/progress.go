@@ -1,0 +1,195 @@
+package raftnet
+
+import (
+	"bufio"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/sys/stall"
+)
+
+// A request may take any time as long as it makes progress. Its sender cannot see that, because socket buffers and
+// proxies accept megabytes that have not arrived. So the receiver sends a progress report every reportPeriod while
+// the request arrives or is processed. The sender closes the connection when the reports stop. Processing cannot
+// last forever, because a member whose disk hangs exits.
+//
+// On a group's own connection a report is one byte, with which no response begins. On a shared connection it is an
+// answer with the number 0.
+type report byte
+
+const (
+	arriving   report = 0xc1
+	processing report = 0xc2
+)
+
+const (
+	reportPeriod = 250 * time.Millisecond
+	// maxSilence is how long a sender may pause within a request. Raft reads a snapshot on its main
+	// goroutine, so the member does not vote until the snapshot has arrived or has failed.
+	maxSilence = 2 * RequestTimeout
+	// leastRate is the bytes per second that a sender assumes until the cluster version allows reports.
+	leastRate = 16 << 10
+	// slownessMemory is how long a slow request extends the timeouts between two nodes.
+	slownessMemory = 10 * time.Second
+)
+
+// reportsProgress reports whether all nodes understand progress reports.
+func (m *Mux) reportsProgress() bool {
+	groups := m.groups()
+	return len(groups) > 0 && groups[0].cfg.Version.Allows(clusterversion.ProgressReports)
+}
+
+// silenceLimit returns how long a node may be silent after a request of the given size.
+func (m *Mux) silenceLimit(node string, size int64) time.Duration {
+	limit := RequestTimeout + 2*m.RoundTrip(node)
+	if !m.reportsProgress() {
+		limit += time.Duration(size/leastRate) * time.Second
+	}
+	return limit
+}
+
+// noteSlow records that a request to or from a node is still in progress after the given time.
+func (m *Mux) noteSlow(node string, age time.Duration) {
+	if s := m.peer(node).beats; s != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.slowness.note(age)
+	}
+}
+
+// noteSlowShared is noteSlow for a shared connection, whose progress may be that of any group.
+func (m *Mux) noteSlowShared(node string, age time.Duration) {
+	m.noteSlow(node, age)
+	for _, t := range m.groups() {
+		t.cfg.Progress.Note()
+	}
+}
+
+// Slowness returns how long slow requests to or from a node have recently taken, at most RequestTimeout. Heartbeats
+// and votes wait for the same link and the same disks, so their timeouts grow by it. It is 0 on healthy hardware.
+func (m *Mux) Slowness(node string) time.Duration {
+	s := m.peer(node).beats
+	if s == nil {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.slowness.get()
+}
+
+// slowness is the longest delay in a run of slow requests. The run ends after slownessMemory without one.
+type slowness struct {
+	longest time.Duration
+	until   time.Time
+}
+
+func (s *slowness) note(delay time.Duration) {
+	s.longest, s.until = min(max(s.get(), delay), RequestTimeout), time.Now().Add(slownessMemory)
+}
+
+func (s *slowness) get() time.Duration {
+	if s.longest > 0 && time.Now().After(s.until) {
+		s.longest = 0
+	}
+	return s.longest
+}
+
+// requestReader reads an incoming connection, and reports the progress of its requests. It waits without a limit
+// between two requests, and fails if the sender falls silent within one. After an error all reads fail.
+type requestReader struct {
+	conn net.Conn
+	// report sends a report. age is the time for which no request has completed.
+	report func(r report, age time.Duration)
+
+	// Only the goroutine that reads accesses these.
+	inRequest bool
+	patience  stall.Patience
+	limited   bool // conn has a read deadline
+	err       error
+
+	mu sync.Mutex
+	// open counts the requests that have begun and have no response yet. starved is 1 while one of them waits for bytes.
+	open, starved int
+	// arrived is true if bytes were read in the current period, which began at since, after so many earlier periods.
+	arrived bool
+	since   time.Time
+	periods time.Duration
+	ticking bool
+}
+
+// begin waits for the first byte of the next request from in, which must read from r. Unless it fails, the caller
+// must call end when the request is complete.
+func (r *requestReader) begin(in *bufio.Reader) error {
+	r.inRequest = false
+	if _, err := in.Peek(1); err != nil {
+		return err
+	}
+	r.inRequest, r.patience = true, stall.Patience{Least: maxSilence}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.open++; r.open == 1 {
+		r.since, r.periods = time.Now(), 0
+	}
+	if !r.ticking {
+		r.ticking = true
+		time.AfterFunc(reportPeriod, r.tick)
+	}
+	return nil
+}
+
+func (r *requestReader) end() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.open--
+	r.since, r.periods = time.Now(), 0
+}
+
+func (r *requestReader) Read(b []byte) (n int, err error) {
+	switch {
+	case r.err != nil:
+		return 0, r.err
+	case r.inRequest:
+		_ = r.conn.SetReadDeadline(time.Now().Add(r.patience.Next()))
+		r.noteRead(1, false)
+		defer func() { r.noteRead(0, n > 0) }()
+	case r.limited:
+		_ = r.conn.SetReadDeadline(time.Time{})
+	}
+	r.limited = r.inRequest
+	n, r.err = r.conn.Read(b)
+	return n, r.err
+}
+
+func (r *requestReader) noteRead(starved int, arrived bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.starved, r.arrived = starved, r.arrived || arrived
+}
+
+func (r *requestReader) tick() {
+	if due, age := r.due(); due != 0 {
+		r.report(due, age)
+	}
+}
+
+// due returns the report for the period that has just passed, or 0, and schedules the next tick. Bytes of the first
+// period do not count, because a link that drops large packets may deliver the beginning of every attempt.
+func (r *requestReader) due() (due report, age time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ticking = r.open > 0; !r.ticking {
+		return 0, 0
+	}
+	if time.Since(r.since) >= reportPeriod {
+		if r.arrived && r.periods > 0 {
+			due = arriving
+		} else if r.open > r.starved {
+			due = processing
+		}
+		r.arrived, r.since, r.periods = false, time.Now(), r.periods+1
+	}
+	time.AfterFunc(reportPeriod-time.Since(r.since), r.tick)
+	return due, r.periods * reportPeriod
+}
