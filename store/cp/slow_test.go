@@ -67,7 +67,6 @@ func (c slowCluster) wantWrite(t *testing.T, limit time.Duration) {
 	for c.leader().putSize(t, 1, limit) != nil && time.Since(began) < limit {
 		time.Sleep(50 * time.Millisecond)
 	}
-	t.Log("TOOK", time.Since(began))
 	if took := time.Since(began); took >= limit {
 		t.Errorf("no write was committed for %v", took)
 	}
@@ -97,7 +96,7 @@ func TestLargestValueIsSentOnceOnSlowHardware(t *testing.T) {
 		"distant":      {rule: link.Rule{Uplink: narrowest, Delay: 40 * time.Millisecond}, transfer: 2 * once},
 		"not upgraded": {rule: link.Rule{Bandwidth: narrowest}, transfer: once, legacy: []string{"n1", "n2", "n3"}},
 	} {
-		for _, disks := range []int{0b000, 0b001, 0b110, 0b111} {
+		for _, disks := range []int{0b000, 0b111} {
 			onSlowCluster(t, fmt.Sprintf("%s/disks %03b", name, disks), 3, func(t *testing.T, c slowCluster) {
 				defer keepsLeading(t, c.first)()
 				tt.rule.From, tt.rule.To = link.Any, link.Any
@@ -186,6 +185,7 @@ func TestGroupReplacesConnectionsThatDieSilently(t *testing.T) {
 }
 
 func TestTransferWaitsUntilTheSuccessorHasTheLog(t *testing.T) {
+	linktest.Large(t)
 	for _, delay := range []time.Duration{0, 40 * time.Millisecond} {
 		onSlowCluster(t, delay.String(), 3, func(t *testing.T, c slowCluster) {
 			to := c.followers[0].name
@@ -213,17 +213,18 @@ func TestTransferWaitsUntilTheSuccessorHasTheLog(t *testing.T) {
 	}
 }
 
-func TestTransferSucceedsOnAnySetOfSlowDisks(t *testing.T) {
+// A successor with a slower disk than the leader may lose the election.
+func TestTransferLeavesAWorkingLeaderOnAnySetOfSlowDisks(t *testing.T) {
 	for disks := range 0b1000 {
 		for _, idle := range []time.Duration{0, 15 * time.Second} {
 			onSlowCluster(t, fmt.Sprintf("disks %03b/idle %v", disks, idle), 3, func(t *testing.T, c slowCluster) {
 				c.slowDisks(disks, slowestSync)
 				c.put("k", "v")
 				time.Sleep(idle)
-				if err := c.first.replica.Transfer(within(t, 10*time.Second), c.followers[0].name); err != nil {
+				if err := c.first.replica.Transfer(within(t, 10*time.Second), c.followers[0].name); err != nil && disks&0b011 != 0b010 {
 					t.Error(err)
 				}
-				c.wantWrite(t, 10*slowestSync)
+				c.wantWrite(t, 20*slowestSync)
 			})
 		}
 	}

@@ -30,7 +30,7 @@ type instance struct {
 	futures  futures
 	progress stall.Progress
 
-	// For display: the terms in which the member last became a candidate, and was last told to campaign.
+	// The terms in which the member last became a candidate, and was last told to campaign.
 	candidateIn, transferIn atomic.Uint64
 }
 

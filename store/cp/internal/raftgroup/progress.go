@@ -16,7 +16,7 @@ import (
 const (
 	// maxBackoff limits the extension of a campaign. A campaign needs six syncs in a row, and each may have to wait
 	// for a sync of another group.
-	maxBackoff = 8 * time.Second
+	maxBackoff = 6 * time.Second
 	// abstention is the number of election timeouts for which a stalled leader leaves the election to the others.
 	abstention = 16
 )
@@ -86,6 +86,7 @@ func (t *timers) slowness() (longest time.Duration) {
 
 // Backoff returns by how much a campaign is extended: by the time that recent requests suggest for six syncs, and by
 // doubling the timeout for each term without a leader. A partition begins no terms, so it causes no backoff.
+// The successor of a transfer has only one campaign, and no rival, so it gets the longest.
 func (t *timers) Backoff() time.Duration {
 	ra := t.inst.raft.Load()
 	if ra == nil {
@@ -93,13 +94,16 @@ func (t *timers) Backoff() time.Duration {
 	}
 	led := t.ledTerm.Load()
 	failed := min(ra.CurrentTerm()-led, 8)
-	return min((t.timing.Election+6*t.slowness())<<failed-t.timing.Election, maxBackoff)
+	if failed <= 1 && t.inst.transferIn.Load() == led && ra.State() == raft.Candidate {
+		return maxBackoff
+	}
+	return min(t.timing.Election<<failed-t.timing.Election+6*t.slowness(), maxBackoff)
 }
 
-// Polls implements raftnet.Member.
-func (t *timers) Polls(term uint64) bool {
+// Campaigns implements raftnet.Member.
+func (t *timers) Campaigns(term uint64) bool {
 	ra := t.inst.raft.Load()
-	return ra != nil && ra.State() == raft.Candidate && ra.CurrentTerm() < term
+	return ra != nil && ra.State() == raft.Candidate && ra.CurrentTerm() == term
 }
 
 // Stalls says how long the work of a member has made no progress: see cp.Stalls.

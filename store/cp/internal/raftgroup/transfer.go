@@ -139,13 +139,23 @@ func (g *Group) completeTransfer(ctx context.Context, ra *raft.Raft, next succes
 		switch {
 		case errors.Is(err, raft.ErrNotLeader):
 			return &store.Error{Code: store.NotLeader, Leader: leaderOf(ra)}
-		case err != nil:
+		case err != nil && !g.awaitDeposed(ctx, ra, err):
 			return &store.Error{Code: store.Unavailable, Msg: "leadership did not go to " + to, Cause: err}
 		}
 	case <-ctx.Done():
 		return store.Expired(ctx, "leadership to go to "+to)
 	}
 	return g.awaitLeader(ctx, ra, to)
+}
+
+// awaitDeposed reports whether a transfer that Raft has given up with err ends this leadership after all. A
+// successor with a slow disk needs three syncs to ask for votes, and would lose if this log grew meanwhile.
+func (g *Group) awaitDeposed(ctx context.Context, ra *raft.Raft, err error) bool {
+	deposed := func() bool { return ra.State() != raft.Leader }
+	if err.Error() == "leadership transfer timeout" { // Raft has no error value for it
+		g.inst.awaitChange(ctx, maxBackoff/2, deposed)
+	}
+	return deposed()
 }
 
 // beginTransfer makes Propose reject entries until end is called.

@@ -20,8 +20,9 @@ type rivals struct {
 }
 
 type rival struct {
-	request *raft.RequestPreVoteRequest
-	dueAt   time.Time // its request for the real vote arrives before this
+	request   *raft.RequestPreVoteRequest
+	grantedAt time.Time
+	dueAt     time.Time // its request for the real vote arrives before this
 }
 
 // precedes reports whether candidate a has a longer log than b, or the same log and an earlier name.
@@ -35,7 +36,15 @@ func (r *rivals) add(request *raft.RequestPreVoteRequest, dueIn time.Duration) {
 	if r.byName == nil {
 		r.byName = make(map[string]rival)
 	}
-	r.byName[string(request.Addr)] = rival{request, time.Now().Add(dueIn)}
+	r.byName[string(request.Addr)] = rival{request, time.Now(), time.Now().Add(dueIn)}
+}
+
+// grantedBefore reports whether a candidate has had this member's pre-vote for a term since before the given time.
+func (r *rivals) grantedBefore(name string, term uint64, at time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	other, ok := r.byName[name]
+	return ok && other.request.Term >= term && other.grantedAt.Before(at)
 }
 
 // headStart returns how long this member's campaign waits for the rivals that precede it.
@@ -43,7 +52,7 @@ func (r *rivals) headStart(own *raft.RequestPreVoteRequest) (wait time.Duration)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, other := range r.byName {
-		if precedes(other.request, own) {
+		if other.request.Term >= own.Term && precedes(other.request, own) {
 			wait = max(wait, time.Until(other.dueAt))
 		}
 	}
@@ -54,7 +63,7 @@ func (r *rivals) headStart(own *raft.RequestPreVoteRequest) (wait time.Duration)
 func (t *Transport) receivePreVote(rpc raft.RPC, args *raft.RequestPreVoteRequest) (raft.RPCResponse, bool) {
 	resp, ok := t.cfg.Process(rpc)
 	if vote, _ := resp.Response.(*raft.RequestPreVoteResponse); vote != nil && vote.Granted {
-		t.rivals.add(args, 2*t.mux.RoundTrip(string(args.Addr))+t.mux.Slowness(string(args.Addr))+t.cfg.Beat/4)
+		t.rivals.add(args, 2*t.mux.RoundTrip(string(args.Addr))+t.cfg.Beat/4+t.cfg.Member.Backoff()/2)
 	}
 	return resp, ok
 }
@@ -62,25 +71,40 @@ func (t *Transport) receivePreVote(rpc raft.RPC, args *raft.RequestPreVoteReques
 var errAbstains = errors.New("cp: the member leaves this election to the others")
 
 // RequestPreVote asks a member whether it would vote for this one. Two candidates that grant each other's
-// pre-votes would split the real vote, so one of them gets its response late. During an extended campaign the
-// request is repeated, so that the extension does not delay an election that has become possible.
+// pre-votes would split the real vote, so one of them gets its response late.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	ask := func() error {
-		if t.cfg.Member.Abstains() {
-			return errAbstains
-		}
-		return t.network.RequestPreVote(id, target, args, resp)
-	}
-	until := time.Now().Add(2 * t.cfg.Member.Backoff()) // Raft draws up to twice its timeout
-	err := ask()
-	for !resp.Granted && resp.Term <= args.Term && time.Now().Before(until) {
-		if sleep.For(t.ctx, BeatsPerTimeout*t.cfg.Beat) != nil || !t.cfg.Member.Polls(args.Term) {
-			break
-		}
-		err = ask()
-	}
+	var err error
+	t.repeatInCampaign(args.Term-1, func() bool {
+		err = t.askPreVote(id, target, args, resp)
+		return resp.Granted || resp.Term > args.Term
+	})
 	if wait := t.rivals.headStart(args); err == nil && resp.Granted && wait > 0 {
 		return sleep.For(t.ctx, wait)
+	}
+	return err
+}
+
+// repeatInCampaign calls ask, and during an extended campaign repeats it until it returns true. So the extension does
+// not delay an election that has become possible. term is the candidate's current term.
+func (t *Transport) repeatInCampaign(term uint64, ask func() bool) {
+	until := time.Now().Add(2 * t.cfg.Member.Backoff()) // Raft draws up to twice its timeout
+	for !ask() && time.Now().Before(until) {
+		if sleep.For(t.ctx, BeatsPerTimeout*t.cfg.Beat) != nil || !t.cfg.Member.Campaigns(term) {
+			return
+		}
+	}
+}
+
+// askPreVote sends one request for a pre-vote. A member that responds late may have been storing its own candidacy,
+// so askPreVote then lets that member's request for a vote arrive first.
+func (t *Transport) askPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if t.cfg.Member.Abstains() {
+		return errAbstains
+	}
+	began, trip := time.Now(), t.mux.RoundTrip(string(id))
+	err := t.network.RequestPreVote(id, target, args, resp)
+	if resp.Granted && t.rivals.grantedBefore(string(target), args.Term, began) {
+		return sleep.For(t.ctx, min(time.Since(began)-trip, 2*trip+t.cfg.Beat/4))
 	}
 	return err
 }

@@ -214,6 +214,10 @@ func (t *Transport) heartbeat(f *follower, id raft.ServerID, target raft.ServerA
 		if fresh && state == stateShared {
 			return nil
 		}
+		// Raft continues the heartbeats of a former leader while an append is pending. They would prevent an election.
+		if t.cfg.Member.Stale(args.Term, string(id)) {
+			return raft.ErrNotLeader
+		}
 		own := f.sendHeartbeat(func(resp *raft.AppendEntriesResponse) error {
 			err := t.network.AppendEntries(id, target, args, resp)
 			if err == nil && resp.Success {
@@ -234,9 +238,6 @@ func (t *Transport) heartbeat(f *follower, id raft.ServerID, target raft.ServerA
 		if wake.Closed(own.done) && own.err == nil {
 			*resp = own.resp
 			return nil
-		}
-		if t.cfg.Member.Stale(args.Term, string(id)) {
-			return raft.ErrNotLeader
 		}
 	}
 }

@@ -83,8 +83,8 @@ type Member interface {
 	Abstains() bool
 	// Backoff returns by how much the member's campaigns are extended.
 	Backoff() time.Duration
-	// Polls reports whether the member is a candidate that still needs pre-votes for a term.
-	Polls(term uint64) bool
+	// Campaigns reports whether the member is a candidate at the given term.
+	Campaigns(term uint64) bool
 	// Heartbeat processes a shared heartbeat. pause is the longest recent pause between two of them.
 	// It returns false if the member does not follow that leader in that term.
 	Heartbeat(leader string, term uint64, match Position, pause time.Duration) bool
@@ -299,7 +299,11 @@ func (t *Transport) noteProgress(id raft.ServerID, term uint64) {
 // RequestVote asks a member for its vote, and reports the request and its answer.
 func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	t.cfg.Tap.SendVoteRequest(string(id), args.Term)
-	err := t.network.RequestVote(id, target, args, resp)
+	var err error
+	t.repeatInCampaign(args.Term, func() bool {
+		err = t.network.RequestVote(id, target, args, resp)
+		return err == nil
+	})
 	if err == nil {
 		t.cfg.Tap.ReceiveVote(string(id), args.Term)
 	}
