@@ -250,3 +250,61 @@ func TestSnapshotTakesAsLongAsItAdvances(t *testing.T) {
 		must(t, errorOf(c.Keyspace("ks").Restore(t.Context(), bytes.NewReader(file.Bytes()))))
 	})
 }
+
+func TestDefaultCallsWaitForSlowReplication(t *testing.T) {
+	eachRoute(t, nil, func(t *testing.T, m *localcluster.Memory, ks *client.Keyspace) {
+		ctx := t.Context()
+		if ks.Name() == "ap" {
+			ks = ks.With(client.WithW(store.WMajority))
+		}
+		must(t, m.SetFaults(ctx, narrow))
+		defer func() { must(t, m.SetFaults(ctx, nil)) }()
+		sentOnce(t, "a put", 4*len(slowValue), func() error { return errorOf(ks.Put(ctx, "k", slowValue)) })
+		must(t, errorOf(ks.Get(ctx, "k", client.At(client.Quorum))))
+		putKeys(t, ks, 3, nil)
+	})
+}
+
+func TestDefaultCallsAndLocksWorkOnSlowDisks(t *testing.T) {
+	eachRoute(t, nil, func(t *testing.T, m *localcluster.Memory, ks *client.Keyspace) {
+		ctx := t.Context()
+		time.Sleep(3 * time.Second) // the groups elect their leaders
+		for _, node := range m.Nodes() {
+			must(t, m.SlowDisk(ctx, node, 500*time.Millisecond))
+			defer func() { must(t, m.SlowDisk(ctx, node, 0)) }()
+		}
+		if ks.Name() == "ap" {
+			ks = ks.With(client.WithW(store.WAll))
+		} else {
+			lock, err := ks.Lock(ctx, "lock", 5*time.Second)
+			must(t, err)
+			defer func() { must(t, lock.Unlock(ctx)) }()
+		}
+		var all sync.WaitGroup
+		for i := range 40 {
+			all.Go(func() {
+				if err := errors.Join(errorOf(ks.Put(ctx, fmt.Sprint(i), nil)), errorOf(ks.Get(ctx, fmt.Sprint(i)))); err != nil {
+					t.Error(err)
+				}
+			})
+			time.Sleep(300 * time.Millisecond)
+		}
+		all.Wait()
+	})
+}
+
+func TestLargeWriteInAMinorityFailsWithinTheDefaultTimeout(t *testing.T) {
+	eachRoute(t, nil, func(t *testing.T, m *localcluster.Memory, ks *client.Keyspace) {
+		ctx := t.Context()
+		if ks.Name() == "ap" {
+			ks = ks.With(client.WithW(store.WMajority))
+		}
+		putKeys(t, ks, 1, nil)
+		must(t, m.SetFaults(ctx, append(link.Isolate("n1", m.Nodes()), link.Isolate("n2", m.Nodes())...)))
+		defer func() { must(t, m.SetFaults(ctx, nil)) }()
+		began := time.Now()
+		if _, err := ks.Put(ctx, "k", largestValue); err == nil || time.Since(began) > 2*time.Second {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
+}

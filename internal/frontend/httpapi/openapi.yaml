@@ -470,7 +470,7 @@ components:
     Session: {name: Kv-Session, in: header, description: "the Kv-Session of an earlier response, at any node", schema: {type: string}}
     Context: {name: Kv-Context, in: header, description: "ap: the Kv-Context of a read, whose values the write replaces", schema: {type: string}}
     W: {name: Kv-W, in: header, description: "ap: the replicas that must hold the write", schema: {type: string, enum: [local, majority, all]}}
-    Timeout: {name: Kv-Timeout, in: header, description: "how long to try, up to 1m", schema: {type: string, default: 2s}}
+    Timeout: {name: Kv-Timeout, in: header, description: "how long to try, up to 1m; the default extends while data moves", schema: {type: string, default: 2s}}
     TTL: {name: Kv-TTL, in: header, description: "delete the key after this time, from 1ms to 876000h, unless it is put again or gets another TTL", schema: {type: string}}
     KeepTTL:
       name: Kv-Keep-TTL

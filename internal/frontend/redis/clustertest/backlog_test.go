@@ -119,3 +119,20 @@ func TestPipelineLargerThanTheSocketsIsAnswered(t *testing.T) {
 		}
 	}
 }
+
+func TestLargeReplyReachesASlowClientButNoTricklingOne(t *testing.T) {
+	for rate, want := range map[int64]error{32_000: nil, 1000: io.EOF} {
+		withoutCluster(t, 64<<20, func(t *testing.T, r *client) {
+			const size = 1 << 20
+			r.Send(redistest.Bulk("ECHO", strings.Repeat("v", size)))
+			var err error
+			for left := int64(size); left > 0 && err == nil; left -= rate {
+				time.Sleep(time.Second)
+				_, err = io.CopyN(io.Discard, r, min(rate, left))
+			}
+			if err != want {
+				t.Errorf("at %d bytes a second: got %v, want %v", rate, err, want)
+			}
+		})
+	}
+}
