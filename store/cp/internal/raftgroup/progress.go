@@ -106,6 +106,23 @@ func (t *timers) Campaigns(term uint64) bool {
 	return ra != nil && ra.State() == raft.Candidate && ra.CurrentTerm() == term
 }
 
+// VotesCounted cuts an extended campaign short, so that a split vote does not cost the whole backoff. Raft restarts
+// the timer of a campaign only when its heartbeat timeout decreases. CheckTimeouts restores the backoff before the next.
+func (t *timers) VotesCounted(term uint64) {
+	if !t.Campaigns(term) || t.Backoff() <= t.timing.Election {
+		return
+	}
+	ra := t.inst.raft.Load()
+	t.reloading.Lock()
+	defer t.reloading.Unlock()
+	conf := ra.ReloadableConfig()
+	conf.ElectionTimeout = max(t.timing.Election+4*t.roundTrip(), conf.HeartbeatTimeout+1)
+	for _, step := range []time.Duration{1, -1} {
+		conf.HeartbeatTimeout += step
+		_ = ra.ReloadConfig(conf) // after an error the campaign only lasts longer
+	}
+}
+
 // Stalls says how long the work of a member has made no progress: see cp.Stalls.
 type Stalls struct {
 	Commit    time.Duration

@@ -205,7 +205,8 @@ func (c *sharedConn) receive(conn net.Conn) error {
 		}
 		if answer.Number == 0 {
 			age += reportPeriod
-			c.mux.noteSlowShared(c.to, age)
+			c.mux.noteSlow(c.to, age)
+			c.mux.noteSharedProgress()
 			c.noteReport()
 			continue
 		}
@@ -275,8 +276,8 @@ func (m *Mux) receiveAppends(ctx context.Context, conn net.Conn) {
 	running.Go(func() error {
 		return writeBatches(ctx, conn, answers, func() bool { return len(slots) > 0 })
 	})
-	source := &requestReader{conn: conn, report: func(_ report, age time.Duration) {
-		m.noteSlowShared(conn.RemoteAddr().String(), age)
+	source := &requestReader{conn: conn, mux: m, report: func(report) {
+		m.noteSharedProgress()
 		if m.reportsProgress() {
 			select {
 			case answers <- new(logpb.AppendAnswer):

@@ -68,31 +68,45 @@ func (t *Transport) receivePreVote(rpc raft.RPC, args *raft.RequestPreVoteReques
 	return resp, ok
 }
 
+// ballot counts the completed requests for votes in this member's latest campaign.
+type ballot struct {
+	mu        sync.Mutex
+	term      uint64
+	completed int
+}
+
+// complete counts a request of a term, and returns the count, or 0 if there is a later campaign.
+func (b *ballot) complete(term uint64) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case term < b.term:
+		return 0
+	case term > b.term:
+		b.term, b.completed = term, 0
+	}
+	b.completed++
+	return b.completed
+}
+
 var errAbstains = errors.New("cp: the member leaves this election to the others")
 
 // RequestPreVote asks a member whether it would vote for this one. Two candidates that grant each other's
-// pre-votes would split the real vote, so one of them gets its response late.
+// pre-votes would split the real vote, so one of them gets its response late. During an extended campaign the
+// request is repeated, so that the extension does not delay an election that has become possible.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	var err error
-	t.repeatInCampaign(args.Term-1, func() bool {
+	until := time.Now().Add(2 * t.cfg.Member.Backoff()) // Raft draws up to twice its timeout
+	err := t.askPreVote(id, target, args, resp)
+	for !resp.Granted && resp.Term <= args.Term && time.Now().Before(until) {
+		if sleep.For(t.ctx, BeatsPerTimeout*t.cfg.Beat) != nil || !t.cfg.Member.Campaigns(args.Term-1) {
+			break
+		}
 		err = t.askPreVote(id, target, args, resp)
-		return resp.Granted || resp.Term > args.Term
-	})
+	}
 	if wait := t.rivals.headStart(args); err == nil && resp.Granted && wait > 0 {
 		return sleep.For(t.ctx, wait)
 	}
 	return err
-}
-
-// repeatInCampaign calls ask, and during an extended campaign repeats it until it returns true. So the extension does
-// not delay an election that has become possible. term is the candidate's current term.
-func (t *Transport) repeatInCampaign(term uint64, ask func() bool) {
-	until := time.Now().Add(2 * t.cfg.Member.Backoff()) // Raft draws up to twice its timeout
-	for !ask() && time.Now().Before(until) {
-		if sleep.For(t.ctx, BeatsPerTimeout*t.cfg.Beat) != nil || !t.cfg.Member.Campaigns(term) {
-			return
-		}
-	}
 }
 
 // askPreVote sends one request for a pre-vote. A member that responds late may have been storing its own candidacy,

@@ -33,6 +33,9 @@ const (
 	leastRate = 16 << 10
 	// slownessMemory is how long a slow request extends the timeouts between two nodes.
 	slownessMemory = 10 * time.Second
+	// queueDelay is assumed as soon as a request seems to fill a link. Heartbeats then wait in the link's queue, and
+	// a timeout would expire before the delay could be measured.
+	queueDelay = time.Second
 )
 
 // reportsProgress reports whether all nodes understand progress reports.
@@ -59,9 +62,8 @@ func (m *Mux) noteSlow(node string, age time.Duration) {
 	}
 }
 
-// noteSlowShared is noteSlow for a shared connection, whose progress may be that of any group.
-func (m *Mux) noteSlowShared(node string, age time.Duration) {
-	m.noteSlow(node, age)
+// noteSharedProgress records the progress of a shared connection, which may be that of any group.
+func (m *Mux) noteSharedProgress() {
 	for _, t := range m.groups() {
 		t.cfg.Progress.Note()
 	}
@@ -100,8 +102,9 @@ func (s *slowness) get() time.Duration {
 // between two requests, and fails if the sender falls silent within one. After an error all reads fail.
 type requestReader struct {
 	conn net.Conn
-	// report sends a report. age is the time for which no request has completed.
-	report func(r report, age time.Duration)
+	// mux is told of slow requests, and report sends a report.
+	mux    *Mux
+	report func(report)
 
 	// Only the goroutine that reads accesses these.
 	inRequest bool
@@ -169,27 +172,35 @@ func (r *requestReader) noteRead(starved int, arrived bool) {
 }
 
 func (r *requestReader) tick() {
-	if due, age := r.due(); due != 0 {
-		r.report(due, age)
+	due, delay := r.due()
+	if delay > 0 {
+		r.mux.noteSlow(r.conn.RemoteAddr().String(), delay)
+	}
+	if due != 0 {
+		r.report(due)
 	}
 }
 
-// due returns the report for the period that has just passed, or 0, and schedules the next tick. Bytes of the first
-// period do not count, because a link that drops large packets may deliver the beginning of every attempt.
-func (r *requestReader) due() (due report, age time.Duration) {
+// due returns the report for the period that has just passed and the delay that it shows, or zeros, and schedules the
+// next tick. Bytes of the first period are not reported, because a link that drops large packets may deliver the
+// beginning of every attempt.
+func (r *requestReader) due() (due report, delay time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ticking = r.open > 0; !r.ticking {
 		return 0, 0
 	}
 	if time.Since(r.since) >= reportPeriod {
-		if r.arrived && r.periods > 0 {
-			due = arriving
-		} else if r.open > r.starved {
-			due = processing
+		switch age := (r.periods + 1) * reportPeriod; {
+		case r.arrived && r.periods > 0:
+			due, delay = arriving, max(age, queueDelay)
+		case r.open > r.starved:
+			due, delay = processing, age
+		case r.arrived:
+			delay = queueDelay
 		}
 		r.arrived, r.since, r.periods = false, time.Now(), r.periods+1
 	}
 	time.AfterFunc(reportPeriod-time.Since(r.since), r.tick)
-	return due, r.periods * reportPeriod
+	return due, delay
 }

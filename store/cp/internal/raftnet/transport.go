@@ -85,6 +85,8 @@ type Member interface {
 	Backoff() time.Duration
 	// Campaigns reports whether the member is a candidate at the given term.
 	Campaigns(term uint64) bool
+	// VotesCounted is called when no further vote can arrive for a term.
+	VotesCounted(term uint64)
 	// Heartbeat processes a shared heartbeat. pause is the longest recent pause between two of them.
 	// It returns false if the member does not follow that leader in that term.
 	Heartbeat(leader string, term uint64, match Position, pause time.Duration) bool
@@ -123,6 +125,7 @@ type Transport struct {
 	loops     snapshotLoops
 	catchUps  catchUps
 	rivals    rivals
+	ballot    ballot
 	followers followers // as this node knows them when it leads
 	// Raft's requests have no context, so the transport has its own.
 	ctx    context.Context
@@ -299,11 +302,10 @@ func (t *Transport) noteProgress(id raft.ServerID, term uint64) {
 // RequestVote asks a member for its vote, and reports the request and its answer.
 func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	t.cfg.Tap.SendVoteRequest(string(id), args.Term)
-	var err error
-	t.repeatInCampaign(args.Term, func() bool {
-		err = t.network.RequestVote(id, target, args, resp)
-		return err == nil
-	})
+	err := t.network.RequestVote(id, target, args, resp)
+	if t.ballot.complete(args.Term) == len(t.cfg.Member.Voters())-1 {
+		t.cfg.Member.VotesCounted(args.Term)
+	}
 	if err == nil {
 		t.cfg.Tap.ReceiveVote(string(id), args.Term)
 	}

@@ -201,6 +201,7 @@ func (n *network) exchange(c *peerConn, r request) error {
 		}
 		return n.awaitResponse(c, r, limit)
 	}
+	defer time.AfterFunc(reportPeriod*2/3, func() { n.mux.noteSlow(c.member, queueDelay) }).Stop()
 	// Reports must be read while the write blocks. A failure of either direction ends the other.
 	_ = c.SetWriteDeadline(time.Time{})
 	sent := make(chan error, 1)
@@ -301,9 +302,8 @@ func (m *message) send(to io.Writer, parts ...any) error {
 // progress of slow requests.
 func (m *Mux) serve(c net.Conn, progress *stall.Progress, process func(raft.RPC) (raft.RPCResponse, bool)) {
 	defer c.Close()
-	source := &requestReader{conn: c, report: func(r report, age time.Duration) {
+	source := &requestReader{conn: c, mux: m, report: func(r report) {
 		progress.Note()
-		m.noteSlow(c.RemoteAddr().String(), age)
 		if m.reportsProgress() {
 			_ = c.SetWriteDeadline(time.Now().Add(maxSilence))
 			_, _ = c.Write([]byte{byte(r)}) // after an error the response fails, too
