@@ -290,7 +290,7 @@ func (x *AppendEntry) GetAppendedNs() int64 {
 // The AppendEntriesResponse of hashicorp/raft. Answers may come in any order.
 type AppendAnswer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
-	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // of the Append
+	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // of the Append; 0 in a progress report, which has no other field
 	// The node has no running member of that group and lineage. No later field is set.
 	Refused        bool          `protobuf:"varint,2,opt,name=refused,proto3" json:"refused,omitempty"`
 	Error          string        `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"` // if it is not empty, no later field is set

@@ -109,7 +109,11 @@ func (t *timers) Campaigns(term uint64) bool {
 // VotesCounted cuts an extended campaign short, so that a split vote does not cost the whole backoff. Raft restarts
 // the timer of a campaign only when its heartbeat timeout decreases. CheckTimeouts restores the backoff before the next.
 func (t *timers) VotesCounted(term uint64) {
-	if !t.Campaigns(term) || t.Backoff() <= t.timing.Election {
+	if t.Backoff() <= t.timing.Election {
+		return
+	}
+	// Raft may still be storing its own vote. It rejects this request, which has no protocol version, afterwards.
+	if _, ok := t.inbox.deliver(raft.RPC{Command: new(raft.RequestPreVoteRequest)}); !ok || !t.Campaigns(term) {
 		return
 	}
 	ra := t.inst.raft.Load()

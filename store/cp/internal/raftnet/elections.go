@@ -39,12 +39,12 @@ func (r *rivals) add(request *raft.RequestPreVoteRequest, dueIn time.Duration) {
 	r.byName[string(request.Addr)] = rival{request, time.Now(), time.Now().Add(dueIn)}
 }
 
-// grantedBefore reports whether a candidate has had this member's pre-vote for a term since before the given time.
-func (r *rivals) grantedBefore(name string, term uint64, at time.Time) bool {
+// grantedBefore reports whether a candidate got this member's pre-vote shortly before the given time.
+func (r *rivals) grantedBefore(name string, at time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	other, ok := r.byName[name]
-	return ok && other.request.Term >= term && other.grantedAt.Before(at)
+	return ok && other.grantedAt.Before(at) && at.Sub(other.grantedAt) < RequestTimeout
 }
 
 // headStart returns how long this member's campaign waits for the rivals that precede it.
@@ -110,14 +110,14 @@ func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 }
 
 // askPreVote sends one request for a pre-vote. A member that responds late may have been storing its own candidacy,
-// so askPreVote then lets that member's request for a vote arrive first.
+// so askPreVote then lets that member's request for a vote, or its heartbeat, arrive first.
 func (t *Transport) askPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if t.cfg.Member.Abstains() {
 		return errAbstains
 	}
 	began, trip := time.Now(), t.mux.RoundTrip(string(id))
 	err := t.network.RequestPreVote(id, target, args, resp)
-	if resp.Granted && t.rivals.grantedBefore(string(target), args.Term, began) {
+	if resp.Granted && t.rivals.grantedBefore(string(target), began) {
 		return sleep.For(t.ctx, min(time.Since(began)-trip, 2*trip+t.cfg.Beat/4))
 	}
 	return err

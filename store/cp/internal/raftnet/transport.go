@@ -85,7 +85,7 @@ type Member interface {
 	Backoff() time.Duration
 	// Campaigns reports whether the member is a candidate at the given term.
 	Campaigns(term uint64) bool
-	// VotesCounted is called when no further vote can arrive for a term.
+	// VotesCounted is called when no further vote can arrive for a term. It may block until the member ends.
 	VotesCounted(term uint64)
 	// Heartbeat processes a shared heartbeat. pause is the longest recent pause between two of them.
 	// It returns false if the member does not follow that leader in that term.
@@ -304,7 +304,7 @@ func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 	t.cfg.Tap.SendVoteRequest(string(id), args.Term)
 	err := t.network.RequestVote(id, target, args, resp)
 	if t.ballot.complete(args.Term) == len(t.cfg.Member.Voters())-1 {
-		t.cfg.Member.VotesCounted(args.Term)
+		go t.cfg.Member.VotesCounted(args.Term)
 	}
 	if err == nil {
 		t.cfg.Tap.ReceiveVote(string(id), args.Term)
