@@ -106,21 +106,18 @@ func (t *timers) Campaigns(term uint64) bool {
 	return ra != nil && ra.State() == raft.Candidate && ra.CurrentTerm() == term
 }
 
-// VotesCounted cuts an extended campaign short, so that a split vote does not cost the whole backoff. Raft restarts
-// the timer of a campaign only when its heartbeat timeout decreases. CheckTimeouts restores the backoff before the next.
-func (t *timers) VotesCounted(term uint64) {
-	if t.Backoff() <= t.timing.Election {
-		return
-	}
-	// Raft may still be storing its own vote. It rejects this request, which has no protocol version, afterwards.
-	if _, ok := t.inbox.deliver(raft.RPC{Command: new(raft.RequestPreVoteRequest)}); !ok || !t.Campaigns(term) {
-		return
-	}
+// ShortenCampaign implements raftnet.Member. Raft restarts the timer of a campaign only when its heartbeat timeout
+// decreases. CheckTimeouts restores the backoff before the next campaign.
+func (t *timers) ShortenCampaign() {
 	ra := t.inst.raft.Load()
 	t.reloading.Lock()
 	defer t.reloading.Unlock()
 	conf := ra.ReloadableConfig()
-	conf.ElectionTimeout = max(t.timing.Election+4*t.roundTrip(), conf.HeartbeatTimeout+1)
+	short := max(t.timing.Election+4*t.roundTrip(), conf.HeartbeatTimeout+1)
+	if conf.ElectionTimeout <= 2*short {
+		return // a new timer would gain nothing
+	}
+	conf.ElectionTimeout = short
 	for _, step := range []time.Duration{1, -1} {
 		conf.HeartbeatTimeout += step
 		_ = ra.ReloadConfig(conf) // after an error the campaign only lasts longer

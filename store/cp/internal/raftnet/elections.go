@@ -75,8 +75,8 @@ type ballot struct {
 	completed int
 }
 
-// complete counts a request of a term, and returns the count, or 0 if there is a later campaign.
-func (b *ballot) complete(term uint64) int {
+// add counts n requests of the campaign for a term. It returns their total, or 0 if a later campaign has begun.
+func (b *ballot) add(term uint64, n int) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
@@ -85,8 +85,22 @@ func (b *ballot) complete(term uint64) int {
 	case term > b.term:
 		b.term, b.completed = term, 0
 	}
-	b.completed++
+	b.completed += n
 	return b.completed
+}
+
+// endLostCampaign is called when no further vote can arrive for a term. If the member has not won, it shortens the
+// campaign, so that a split vote does not cost the whole backoff.
+func (t *Transport) endLostCampaign(term uint64) {
+	t.cfg.Process(raft.RPC{Command: noRequest(0)}) // waits until Raft has stored its own vote
+	if sleep.For(t.ctx, t.cfg.Beat) == nil && t.ballot.add(term, 0) > 0 && t.cfg.Member.Campaigns(term) {
+		t.cfg.Member.ShortenCampaign()
+	}
+}
+
+// noRequest returns a request of the given size that changes nothing, because Raft rejects its protocol version.
+func noRequest(size int) *raft.RequestPreVoteRequest {
+	return &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: -1, ID: make([]byte, size)}}
 }
 
 var errAbstains = errors.New("cp: the member leaves this election to the others")
@@ -95,6 +109,7 @@ var errAbstains = errors.New("cp: the member leaves this election to the others"
 // pre-votes would split the real vote, so one of them gets its response late. During an extended campaign the
 // request is repeated, so that the extension does not delay an election that has become possible.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	t.ballot.add(args.Term, 0)
 	until := time.Now().Add(2 * t.cfg.Member.Backoff()) // Raft draws up to twice its timeout
 	err := t.askPreVote(id, target, args, resp)
 	for !resp.Granted && resp.Term <= args.Term && time.Now().Before(until) {
@@ -168,10 +183,9 @@ func (t *Transport) Connect(ctx context.Context, members []string, enough int, p
 	return enough <= 0
 }
 
-// probe reports whether a member responds to a large request. Raft rejects it for its protocol version.
+// probe reports whether a member responds to a large request.
 func (n *network) probe(to raft.ServerAddress) bool {
-	args := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: -1, ID: make([]byte, 10<<10)}}
-	return !broken(n.RequestPreVote("", to, args, new(raft.RequestPreVoteResponse)))
+	return !broken(n.RequestPreVote("", to, noRequest(10<<10), new(raft.RequestPreVoteResponse)))
 }
 
 // addIdle opens a connection for later requests, and reports whether it has succeeded.

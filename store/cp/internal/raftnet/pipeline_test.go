@@ -28,7 +28,6 @@ func (plainLog) Grown() (<-chan struct{}, uint64)                        { retur
 type leadingMember struct{ idleMember }
 
 func (leadingMember) Abstains() bool         { return false }
-func (leadingMember) VotesCounted(uint64)    {}
 func (leadingMember) Backoff() time.Duration { return 0 }
 func (leadingMember) LostMajority() bool     { return false }
 

@@ -85,8 +85,8 @@ type Member interface {
 	Backoff() time.Duration
 	// Campaigns reports whether the member is a candidate at the given term.
 	Campaigns(term uint64) bool
-	// VotesCounted is called when no further vote can arrive for a term. It may block until the member ends.
-	VotesCounted(term uint64)
+	// ShortenCampaign removes the backoff from the current campaign.
+	ShortenCampaign()
 	// Heartbeat processes a shared heartbeat. pause is the longest recent pause between two of them.
 	// It returns false if the member does not follow that leader in that term.
 	Heartbeat(leader string, term uint64, match Position, pause time.Duration) bool
@@ -303,8 +303,8 @@ func (t *Transport) noteProgress(id raft.ServerID, term uint64) {
 func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	t.cfg.Tap.SendVoteRequest(string(id), args.Term)
 	err := t.network.RequestVote(id, target, args, resp)
-	if t.ballot.complete(args.Term) == len(t.cfg.Member.Voters())-1 {
-		go t.cfg.Member.VotesCounted(args.Term)
+	if t.ballot.add(args.Term, 1) == len(t.cfg.Member.Voters())-1 && t.cfg.Member.Backoff() > 0 {
+		go t.endLostCampaign(args.Term)
 	}
 	if err == nil {
 		t.cfg.Tap.ReceiveVote(string(id), args.Term)
