@@ -113,6 +113,23 @@ func TestLargestValueIsSentOnceOnSlowHardware(t *testing.T) {
 	}
 }
 
+func TestRetryWaitsForTheAttemptInFlight(t *testing.T) {
+	onSlowCluster(t, "narrow", 3, func(t *testing.T, c slowCluster) {
+		session, err := c.write(store.Command{Op: store.OpenSession})
+		if err != nil {
+			t.Fatal(err)
+		}
+		put := store.Command{Op: store.Put, Key: "k", Value: make([]byte, 5*narrowest), Request: store.Request{Session: session.Revision, Number: 1, Lowest: 1}}
+		c.setRules(link.Rule{From: link.Any, To: link.Any, Bandwidth: narrowest})
+
+		for attempt, want := range []error{store.Unknown, store.Unknown, nil} {
+			if _, err := c.first.replica.Write(within(t, 2*time.Second), put); !errors.Is(err, want) {
+				t.Errorf("attempt %d: got %v, want %v", attempt, err, want)
+			}
+		}
+	})
+}
+
 func TestLeaderIsElectedOnAnySetOfSlowDisks(t *testing.T) {
 	for _, sync := range []time.Duration{150 * time.Millisecond, slowestSync} {
 		for _, disks := range []int{0b010, 0b100, 0b110} {
