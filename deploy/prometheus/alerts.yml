@@ -61,6 +61,26 @@ groups:
         annotations:
           summary: "group {{ $labels.group }} of {{ $labels.keyspace }} in {{ $labels.job }} has no leader: no writes, no strong reads"
           description: "Check that a majority of its members is up and connected. After permanent quorum loss, see docs/disaster-recovery.md."
+      - alert: CommitsStuck
+        expr: kv_node_raft_commit_stalled_seconds > 10
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "group {{ $labels.group }} of {{ $labels.keyspace }} commits nothing, although {{ $labels.instance }} leads it"
+          description: "FollowerStuck names the links, and DiskStuck the disks."
+      - alert: FollowerStuck
+        expr: max by (job, instance, peer) (kv_node_raft_peer_stalled_seconds) > 10
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} is connected to {{ $labels.peer }}, but cannot replicate cp writes to it"
+          description: "Check whether the link passes large packets (MTU), and the disk and the log of the follower."
+      - alert: DiskStuck
+        # One sample is enough, because the node exits after 10 s.
+        expr: max by (job, instance) (max_over_time(kv_node_raft_disk_stalled_seconds[5m])) > 5
+        labels: {severity: ticket}
+        annotations:
+          summary: "the disk of {{ $labels.instance }} finished no write for more than 5 s"
       - alert: LeaderChanges
         # The limit is for each group, because a single restart changes the leaders of many.
         expr: |
@@ -88,7 +108,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} is connected to {{ $labels.peer }}, but does not receive its writes to {{ $labels.keyspace }}"
-          description: "Check the disk and the log of the receiver, and the bandwidth. The peer may have the only copy of these writes."
+          description: "Check whether the link passes large packets (MTU), and the disk and the log of the receiver. The peer may have the only copy of these writes."
       - alert: Stale
         expr: kv_node_ap_staleness_seconds > 60
         for: 1m

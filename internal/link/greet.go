@@ -279,8 +279,12 @@ func (s *sockets) receiveNode(ctx context.Context, sock net.Conn, p preface) (ad
 	if p.kind == Asking { // an earlier release does not read the rest
 		answer = append([]byte{welcome}, own.encodeWithHistory()...)
 	}
-	if _, err := sock.Write(answer); err != nil || p.kind == Asking {
+	if _, err := sock.Write(answer); err != nil {
 		return admittedCaller{}, err
+	}
+	if p.kind == Asking {
+		awaitPadding(sock)
+		return admittedCaller{}, nil
 	}
 	c, err := s.wrap(sock, p.from, p.kind)
 	return admittedCaller{c, p.kind, who}, err

@@ -5,7 +5,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"os"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/sys/oserr"
@@ -22,6 +24,7 @@ const (
 	Certificate Cause = "certificate" // one end does not accept the other's certificate, or does not use TLS
 	Stranger    Cause = "stranger"    // what listens there does not answer as that node of this cluster
 	NoPackets   Cause = "packets"     // connections work, and gossip packets get no answer
+	SmallMTU    Cause = "mtu"         // small messages arrive, and packets of the full size do not
 )
 
 // Describe returns the cause as a clause.
@@ -39,6 +42,8 @@ func (c Cause) Describe() string {
 		return "the server at that address does not identify itself as that node"
 	case NoPackets:
 		return "UDP packets get no response"
+	case SmallMTU:
+		return "large packets are dropped"
 	}
 	return fmt.Sprintf("%.40q", string(c)) // of a later release
 }
@@ -79,6 +84,38 @@ func (e *Endpoint) Probe(ctx context.Context, node string, ping func() bool) (_ 
 	b.Cause = NoPackets
 	return b, !ping() && ctx.Err() == nil
 }
+
+// A large probe writes enough padding to fill a jumbo frame. The other node waits only for its beginning, so that
+// the probe is brief on a slow link.
+const paddingSent, paddingAwaited = 9 << 10, 3 << 10
+
+// ProbeLarge reports whether a link that has passed Probe drops large packets. It sends padding after the greeting,
+// and waits until the other node closes the connection. Releases up to c7b9f921 do that at once, so they always pass.
+func (e *Endpoint) ProbeLarge(ctx context.Context, node string) (_ Broken, broken bool) {
+	s, ok := e.world.(*sockets)
+	if !ok {
+		return Broken{}, false
+	}
+	addr, err := s.address(node, RPC)
+	if err != nil || e.rules.affect(e.name, node) {
+		return Broken{}, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeWithin)
+	defer cancel()
+	sock, _, err := s.call(ctx, addr, preface{from: s.cfg.Node, to: node, kind: Asking})
+	if err != nil {
+		return Broken{}, false
+	}
+	defer sock.Close()
+	_ = sock.SetDeadline(time.Now().Add(probeWithin)) // a closed connection fails below
+	if _, err = sock.Write(make([]byte, paddingSent)); err == nil {
+		_, err = io.Copy(io.Discard, sock)
+	}
+	return Broken{Node: node, Addr: addr, Cause: SmallMTU}, errors.Is(err, os.ErrDeadlineExceeded)
+}
+
+// awaitPadding is the other end of ProbeLarge. All other callers of the kind Asking close the connection instead.
+func awaitPadding(sock net.Conn) { _, _ = io.CopyN(io.Discard, sock, paddingAwaited) }
 
 // affect reports whether a rule cuts or slows a link between two nodes, in either direction.
 func (r *Rules) affect(a, b string) bool {

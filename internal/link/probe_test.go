@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"net"
 	"testing"
 
@@ -104,6 +105,39 @@ func TestProbeSkipsALinkWithAFaultRule(t *testing.T) {
 	for node, want := range map[string]bool{"n2": true, "n3": false} {
 		if got, broken := s.nodes["n1"].Probe(t.Context(), node, func() bool { return false }); broken != want {
 			t.Errorf("%s: %+v", node, got)
+		}
+	}
+}
+
+// proxyFirstBytes returns an address that passes only the first n bytes of one connection on to addr.
+func proxyFirstBytes(t *testing.T, addr string, n int64) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = l.Close(), out.Close() })
+	go func() {
+		if in, err := l.Accept(); err == nil {
+			defer in.Close()
+			go func() { _, _ = io.CopyN(out, in, n) }()
+			_, _ = io.Copy(in, out)
+		}
+	}()
+	return l.Addr().String()
+}
+
+func TestProbeLargeFindsALinkThatDropsThePadding(t *testing.T) {
+	t.Parallel()
+	for passed, want := range map[int64]bool{1400: true, 1 << 20: false} {
+		s := listen(t, func(*Config) {})
+		addr := proxyFirstBytes(t, s.nodes["n3"].Addr(), passed)
+		s.nodes["n1"].world.(*sockets).cfg.Resolve = func(string) (string, string, bool) { return addr, "", true }
+		if b, broken := s.nodes["n1"].ProbeLarge(t.Context(), "n3"); broken != want {
+			t.Errorf("with %d bytes: got %v, %v", passed, b, broken)
 		}
 	}
 }

@@ -89,6 +89,21 @@ var alertCases = []alertCase{
 			kv_node_raft_leader_known{keyspace="k",group="2/1"} 1x20`, // the leader of 2/1 does not list it
 	},
 	{
+		alert: "CommitsStuck", labels: ofN1 + "," + ofGroup,
+		broken:  `kv_node_raft_commit_stalled_seconds{keyspace="k",group="2/0"} 0+60x20`,
+		healthy: `kv_node_raft_commit_stalled_seconds{keyspace="k",group="2/0"} 7x10 12 7x10`,
+	},
+	{
+		alert: "FollowerStuck", labels: ofN1 + `,peer="n2"`,
+		broken:  `kv_node_raft_peer_stalled_seconds{keyspace="k",group="2/0",peer="n2"} 0+60x20`,
+		healthy: `kv_node_raft_peer_stalled_seconds{keyspace="k",group="2/0",peer="n2"} 7x10 12 7x10`,
+	},
+	{
+		alert: "DiskStuck", labels: ofN1,
+		broken:  `kv_node_raft_disk_stalled_seconds{keyspace="k",group="2/0"} 0x17 8 0 0`,
+		healthy: `kv_node_raft_disk_stalled_seconds{keyspace="k",group="2/0"} 1x20`,
+	},
+	{
 		alert: "LeaderChanges", labels: ofN1,
 		broken: `
 			kv_node_raft_leader_losses_total 0+0.5x20

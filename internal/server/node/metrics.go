@@ -124,6 +124,10 @@ var cpMetrics = []telemetry.Row[cpGroup]{
 		func(g cpGroup) uint64 { return g.Commands }, perGroup...),
 	telemetry.Gauge("kv_node_raft_queue_bytes", "Commands waiting to be proposed.",
 		func(g cpGroup) int64 { return g.Queued }, perGroup...),
+	telemetry.Gauge("kv_node_raft_commit_stalled_seconds", "Time without progress of the leader's uncommitted entries.",
+		func(g cpGroup) float64 { return g.stalls.Commit.Seconds() }, perGroup...),
+	telemetry.Gauge("kv_node_raft_disk_stalled_seconds", "Time for which the disk has finished no pending write.",
+		func(g cpGroup) float64 { return g.stalls.Disk.Seconds() }, perGroup...),
 	telemetry.Counter("kv_node_read_index_rounds_total", "Read-index rounds.",
 		func(g cpGroup) uint64 { return g.Rounds }, perGroup...),
 	telemetry.Counter("kv_node_read_index_failed_total", "Read-index rounds that confirmed no leader.",
@@ -188,13 +192,14 @@ var eventMetrics = []telemetry.Row[*metrics]{
 
 // These metrics have labels of their own, or are not read from a single value.
 var (
-	readyMetric   = telemetry.Define("gauge", "kv_node_ready", "1 if /readyz succeeds.")
-	infoMetric    = telemetry.Define("gauge", "kv_node_info", "Always 1; the labels describe the node.", "node", "cluster", "zone", "version")
-	backlogMetric = telemetry.Define("gauge", "kv_node_ap_backlog_writes", "Writes that the peer has not confirmed.", "keyspace", "group", "peer")
-	stalledMetric = telemetry.Define("gauge", "kv_node_ap_stalled_seconds", "Time without receiving any missing write from the peer; absent if it is unreachable.", "keyspace", "group", "peer")
-	lostMetric    = telemetry.Define("gauge", "kv_node_group_lost", "1 if a group has no live replica or its recovery is unfinished; otherwise absent.", perGroup...)
-	sizeMetric    = telemetry.Define("gauge", "kv_node_group_bytes", "Current keys and values in the replica, without logs and history.", perGroup...)
-	fsyncsMetric  = telemetry.Define("histogram", "kv_node_fsync_seconds", "Write-ahead log fsync latency.")
+	readyMetric    = telemetry.Define("gauge", "kv_node_ready", "1 if /readyz succeeds.")
+	infoMetric     = telemetry.Define("gauge", "kv_node_info", "Always 1; the labels describe the node.", "node", "cluster", "zone", "version")
+	backlogMetric  = telemetry.Define("gauge", "kv_node_ap_backlog_writes", "Writes that the peer has not confirmed.", "keyspace", "group", "peer")
+	stalledMetric  = telemetry.Define("gauge", "kv_node_ap_stalled_seconds", "Time without receiving any missing write from the peer; absent if it is unreachable.", "keyspace", "group", "peer")
+	followerMetric = telemetry.Define("gauge", "kv_node_raft_peer_stalled_seconds", "Time without progress of replication from the leader to the peer.", "keyspace", "group", "peer")
+	lostMetric     = telemetry.Define("gauge", "kv_node_group_lost", "1 if a group has no live replica or its recovery is unfinished; otherwise absent.", perGroup...)
+	sizeMetric     = telemetry.Define("gauge", "kv_node_group_bytes", "Current keys and values in the replica, without logs and history.", perGroup...)
+	fsyncsMetric   = telemetry.Define("histogram", "kv_node_fsync_seconds", "Write-ahead log fsync latency.")
 )
 
 // metrics are the metrics of a node, with the counts of what was reported to it.
@@ -219,6 +224,7 @@ type keyspaceSize struct{ bytes, quota uint64 }
 type cpGroup struct {
 	store.Status
 	cp.Figures
+	stalls cp.Stalls
 }
 
 type apGroup struct {
@@ -305,7 +311,11 @@ func (n *Node) collectGroup(out telemetry.Scrape, g replicas.State) {
 	}
 	switch r := replica.(type) {
 	case replicas.CP:
-		telemetry.Read(out, cpMetrics, cpGroup{g.Status, r.Figures()}, labels...)
+		stalls := r.Stalls()
+		telemetry.Read(out, cpMetrics, cpGroup{g.Status, r.Figures(), stalls}, labels...)
+		for peer, stalled := range stalls.Followers {
+			out.Put(followerMetric, stalled.Seconds(), append(labels, peer)...)
+		}
 	case replicas.AP:
 		telemetry.Read(out, apMetrics, apGroup{g.Status, r.Figures()}, labels...)
 		for peer, stalled := range r.Stalled() {

@@ -36,7 +36,7 @@ func (n *Node) status() *kvpb.StatusResponse {
 	resp.MemoryBytes, resp.MemoryDataBytes = uint64(n.cfg.Memory), n.replicas.SizeInMemory()
 	syncTime, slow := n.placement.Disk()
 	resp.SyncNs, resp.SlowDisk = int64(syncTime), slow
-	resp.Replicas = append(n.Replicas(), replicas.ToStatus(store.CatalogName, n.replicas.System().Status()))
+	resp.Replicas = append(n.Replicas(), replicas.ToStatus(store.CatalogName, replicas.CP{Replica: n.replicas.System()}))
 	slices.SortFunc(resp.Replicas, func(a, b *kvpb.ReplicaStatus) int { return replicas.CompareNames(a.Group, b.Group) })
 	for _, m := range n.members.List() {
 		resp.Members = append(resp.Members, &kvpb.Member{Name: m.Name, Addr: m.Addr, State: "alive"})
@@ -59,7 +59,7 @@ func (n *Node) CatalogMembers() []string {
 	if !n.joined.Load() {
 		return nil
 	}
-	return replicas.ToStatus(store.CatalogName, n.replicas.System().Status()).GetMembers()
+	return n.replicas.System().Status().Members
 }
 
 // DefaultKeyspace returns the name of the keyspace that the catalog has as database 0 of Redis, or "".

@@ -84,6 +84,7 @@ const (
 	slowSync    = 50 * time.Millisecond // on average: every write waits for one
 	longUnheard = 10 * time.Second
 	longStalled = 10 * time.Second
+	stuckDisk   = 5 * time.Second
 	manyLosses  = 10 // of leaders, in an hour
 )
 
@@ -159,6 +160,7 @@ func (d *Diagnosis) node(e Examination, i int) {
 	diskSpace(n, e.Metrics[i], say)
 	dataInMemory(n, say)
 	d.shortages(n.Status.GetBalancing())
+	stalled := d.stalls(e, n, e.Metrics[i])
 	switch {
 	case n.Status == nil || e.InProcess:
 	case e.Metrics[i] == nil:
@@ -167,7 +169,7 @@ func (d *Diagnosis) node(e Examination, i int) {
 		figures(n, e.Metrics[i], say)
 		d.leaderLosses(e, n.ID, e.Metrics[i])
 		d.restarts(e, n.ID, e.Metrics[i])
-		d.staleness(e, n.ID, e.Metrics[i], d.stalls(n.ID, e.Metrics[i]))
+		d.staleness(e, n.ID, e.Metrics[i], stalled)
 	}
 }
 
@@ -232,6 +234,8 @@ func (e Examination) startingAdvice(n clusterstate.Node) advice.Advice {
 		return advice.Room(n.ID).As("free space there; nothing that it acknowledged is lost")
 	case e.lacksCatalogMajority(n):
 		return advice.Format("%v; %v", quorumAdvice, recoverAdvice)
+	case cannotCommit(n):
+		return advice.Text("repair the link or disk that another finding names")
 	case e.hasBrokenLink(n.ID):
 		return advice.Text("repair its broken links, which another finding names")
 	}
@@ -318,23 +322,6 @@ func (d *Diagnosis) leaderLosses(e Examination, node string, m Metrics) {
 			Try:  "check its disk, CPU and network: heartbeats arrive too late",
 		})
 	}
-}
-
-// stalls adds a finding for each ap group and reachable peer whose writes do not arrive at a node. It returns the groups.
-func (d *Diagnosis) stalls(node string, m Metrics) (groups []string) {
-	for _, x := range m["kv_node_ap_stalled_seconds"].GetMetric() {
-		stalled := time.Duration(value(x) * float64(time.Second))
-		if stalled <= longStalled {
-			continue
-		}
-		peer, f := Label(x, "peer"), Finding{Severity: Fault, Node: node, Keyspace: Label(x, "keyspace"), Group: Label(x, "group")}
-		f.general = fmt.Sprintf("replication from %s to %s is stuck, although they are connected", peer, node)
-		f.What = fmt.Sprintf("%s group %s: %s: no progress for %s", f.Keyspace, f.Group, f.general, format.Duration(stalled))
-		f.Try = fmt.Sprintf("check the disk and the log of %s, and the bandwidth from %s; keep the data of %[2]s, which may be the only copy", node, peer)
-		d.add(f)
-		groups = append(groups, f.Group)
-	}
-	return groups
 }
 
 // staleness adds a finding for each ap group of a node that has not heard from a member for long. It skips the

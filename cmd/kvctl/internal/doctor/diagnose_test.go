@@ -32,6 +32,11 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 	shows := func(i int, more string) func(*doctor.Examination) {
 		return func(e *doctor.Examination) { e.Metrics[i] = doctortest.Metrics(t, more) }
 	}
+	stalls := func(mode string, s *kvpb.Stalls) func(*doctor.Examination) {
+		return func(e *doctor.Examination) {
+			e.Nodes[1].Status.Replicas, e.Metrics[1] = []*kvpb.ReplicaStatus{{Keyspace: "k", Group: "2/0", Mode: mode, Stalls: s}}, nil
+		}
+	}
 	for name, c := range map[string]struct {
 		spoil          func(e *doctor.Examination)
 		severity, says string
@@ -101,6 +106,11 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		"elections":                   {shows(1, "kv_node_raft_leader_losses_total 11\n"), doctor.Warning, "lost contact with a leader 11 times", "heartbeats"},
 		"a member that is not heard":  {shows(1, "kv_node_ap_staleness_seconds{keyspace=\"carts\",group=\"3/0\"} 12.5\n"), doctor.Warning, "n2 has not heard from all members of carts group 3/0 for 12.5s", "net show"},
 		"stuck replication":           {shows(1, "kv_node_ap_stalled_seconds{group=\"3/0\",peer=\"n3\"} 12\nkv_node_ap_staleness_seconds{group=\"3/0\"} 12\n"), doctor.Fault, "from n3 to n2 is stuck", "the log of n2"},
+		"a stuck ap peer":             {stalls("ap", &kvpb.Stalls{PeerNs: map[string]int64{"n3": 12e9}}), doctor.Fault, "from n3 to n2 is stuck", "keep the data of n3"},
+		"a stuck follower":            {stalls("cp", &kvpb.Stalls{PeerNs: map[string]int64{"n3": 12e9}}), doctor.Fault, "from n2 to n3 is stuck", "from n2 to n3 (MTU)"},
+		"no commits":                  {stalls("cp", &kvpb.Stalls{CommitNs: 11e9, PeerNs: map[string]int64{"n1": 9e9, "n3": 9e9}}), doctor.Fault, "k group 2/0: the leader n2 commits nothing", "from n2 to n1 and n3"},
+		"a stuck disk":                {stalls("cp", &kvpb.Stalls{CommitNs: 6e9, DiskNs: 6e9}), doctor.Fault, "the disk of n2 has finished no write", "kernel log"},
+		"brief stalls":                {stalls("cp", &kvpb.Stalls{CommitNs: 7e9, DiskNs: 2e9, PeerNs: map[string]int64{"n3": 7e9}}), "", "", ""},
 		"many restarts":               {shows(1, "kv_node_ap_open_actors{group=\"3/0\"} 600\n"), doctor.Warning, "restarted 600 times", "remove the member"},
 		"long tokens":                 {shows(1, "kv_node_ap_token_actors{group=\"3/0\"} 120\n"), doctor.Warning, "about 300 starts", "a majority"},
 		"some restarts":               {shows(1, "kv_node_ap_open_actors{group=\"3/0\"} 120\n"), "", "", ""},

@@ -14,7 +14,7 @@ import (
 )
 
 // linksLimit is how long a node may take to probe its links.
-const linksLimit = 8 * time.Second
+const linksLimit = 15 * time.Second
 
 // CheckLinks lets the nodes that have answered probe their links to all others. Nodes of earlier releases cannot.
 func (e *Examination) CheckLinks(ctx context.Context, c clusterstate.Cluster) {
@@ -106,6 +106,8 @@ func (b brokenLinks) advice() string {
 		return fmt.Sprintf("check the DNS of %s, and --advertise of %s", from, to)
 	case b.cause == link.Certificate:
 		return "kvctl cert show with the --certs of both nodes: each needs a valid certificate for its name, from a CA that the other trusts"
+	case b.cause == link.SmallMTU:
+		return fmt.Sprintf("check the MTU of the interfaces and tunnels from %s to %s", from, to)
 	case b.gossip:
 		return fmt.Sprintf("open the gossip ports of both nodes for TCP and UDP, and check --gossip and --advertise-gossip-port of %s", to)
 	}

@@ -18,6 +18,8 @@ const (
 	probePause = 2 * time.Second
 	// probeRounds is the number of rounds in which each node is probed at least once.
 	probeRounds = 30
+	// probeTries is how often a probe must time out at a node that gossip lists. A saturated link loses some packets.
+	probeTries = 3
 )
 
 // LinksConfig configures [Links].
@@ -26,7 +28,11 @@ type LinksConfig struct {
 	// Names returns the nodes of the cluster, in any order. It may include this node.
 	Names func() []string
 	// Probe tests the link to a node, as link.Endpoint.Probe does.
-	Probe  func(ctx context.Context, node string) (link.Broken, bool)
+	Probe func(ctx context.Context, node string) (link.Broken, bool)
+	// ProbeLarge, if set, is a second test that only Check makes, because it needs more bandwidth.
+	ProbeLarge func(ctx context.Context, node string) (link.Broken, bool)
+	// Alive, if set, reports whether gossip lists a node.
+	Alive  func(node string) bool
 	Logger *slog.Logger
 }
 
@@ -46,7 +52,7 @@ func (l *Links) Check(ctx context.Context) ([]link.Broken, error) {
 		return nil, context.Cause(ctx)
 	}
 	defer func() { <-l.checking }()
-	broken := slices.DeleteFunc(l.probe(ctx, l.others()), func(b link.Broken) bool { return b.Cause == "" })
+	broken := slices.DeleteFunc(l.probe(ctx, l.others(), l.cfg.ProbeLarge != nil), func(b link.Broken) bool { return b.Cause == "" })
 	return broken, context.Cause(ctx)
 }
 
@@ -56,19 +62,34 @@ func (l *Links) others() []string {
 }
 
 // probe probes the nodes at the same time. The result for a link that works has no cause.
-func (l *Links) probe(ctx context.Context, nodes []string) []link.Broken {
+func (l *Links) probe(ctx context.Context, nodes []string, large bool) []link.Broken {
 	results := make([]link.Broken, len(nodes))
 	var all sync.WaitGroup
 	for i, node := range nodes {
 		all.Go(func() {
 			results[i].Node = node
-			if b, broken := l.cfg.Probe(ctx, node); broken {
+			b, broken := l.confirm(ctx, node, l.cfg.Probe)
+			if !broken && large {
+				b, broken = l.confirm(ctx, node, l.cfg.ProbeLarge)
+			}
+			if broken {
 				results[i] = b
 			}
 		})
 	}
 	all.Wait()
 	return results
+}
+
+// confirm returns the result of a probe, and repeats it if congestion may explain its failure.
+func (l *Links) confirm(ctx context.Context, node string, probe func(context.Context, string) (link.Broken, bool)) (link.Broken, bool) {
+	for try := 1; ; try++ {
+		b, broken := probe(ctx, node)
+		timedOut := broken && (b.Cause == link.Silent || b.Cause == link.SmallMTU)
+		if !timedOut || try == probeTries || l.cfg.Alive == nil || !l.cfg.Alive(node) {
+			return b, broken
+		}
+	}
 }
 
 // failing is the state of a link whose last probe has failed. Neither field has a Detail, which may change.
@@ -88,7 +109,7 @@ func (l *Links) Watch(ctx context.Context) error {
 			turn++
 		}
 		slices.Sort(due)
-		for _, b := range l.probe(ctx, slices.Compact(due)) {
+		for _, b := range l.probe(ctx, slices.Compact(due), false) {
 			if ctx.Err() == nil {
 				l.note(links, b)
 			}

@@ -94,6 +94,7 @@ type State struct {
 	Status   store.Status
 	replica  Replica // nil for the catalog, and if none is open
 	closed   string  // why no replica is open; "" if one is
+	stuck    string  // why the replica cannot commit; "" if it can
 	opening  bool    // the replica is about to be opened
 	Unneeded bool    // nobody relies on this replica: it is joining or leaving, or a migration is filling it
 }
@@ -112,6 +113,8 @@ func (g State) Problem() string {
 		return fmt.Sprintf("%s: %s", g.name(), g.Status.Detail)
 	case g.Status.Mode == store.CP && g.Status.Leader == "":
 		return g.name() + " has no leader"
+	case g.stuck != "":
+		return g.name() + " " + g.stuck
 	}
 	return ""
 }
@@ -133,15 +136,12 @@ func (g State) Behind(since time.Time) string {
 
 // Detail is Problem without the name of the group. For a replica that serves it returns its remarks.
 func (g State) Detail() string {
-	if g.closed != "" {
-		return g.closed
-	}
-	return g.Status.Detail
+	return cmp.Or(g.closed, g.stuck, g.Status.Detail)
 }
 
 // States returns the catalog's group and the groups that t places on this node, in order.
 func (h *Host) States(t shard.Topology) []State {
-	all := []State{{Keyspace: store.CatalogName, Status: h.system.Status()}}
+	all := []State{{Keyspace: store.CatalogName, Status: h.system.Status(), stuck: stallsOf(CP{h.system}).problem()}}
 	for id, k := range PlacedOn(t, h.cfg.Node) {
 		m := k.Move(id.Shard)
 		g := State{
@@ -154,7 +154,7 @@ func (h *Host) States(t shard.Topology) []State {
 				g.closed = "waits for the catalog's majority, which may have recovered it without this node"
 			}
 		} else if r, ok := run.replica(); ok {
-			g.Status, g.replica = r.Status(), r
+			g.Status, g.replica, g.stuck = r.Status(), r, stallsOf(r).problem()
 		} else {
 			err := *run.failed.Load()
 			g.closed, g.opening = whyClosed(err), errors.Is(err, errNotYet)
@@ -180,7 +180,7 @@ func (h *Host) Statuses(t shard.Topology) (list []*kvpb.ReplicaStatus) {
 	for _, run := range h.list() {
 		if r, ok := run.replica(); ok {
 			k, _ := t.KeyspaceByID(run.id.Keyspace)
-			status := ToStatus(cmp.Or(k.Name, run.keyspace.Name), r.Status())
+			status := ToStatus(cmp.Or(k.Name, run.keyspace.Name), r)
 			status.SizeBytes, status.QuotaBytes = new(r.Size()), k.Quota
 			list = append(list, status)
 		}
@@ -202,13 +202,15 @@ func (h *Host) Failures() (list []*kvpb.Error) {
 	return list
 }
 
-// ToStatus converts the status of a replica for the admin API.
-func ToStatus(keyspace string, s store.Status) *kvpb.ReplicaStatus {
+// ToStatus returns the status of a replica for the admin API.
+func ToStatus(keyspace string, r Replica) *kvpb.ReplicaStatus {
+	s := r.Status()
 	return &kvpb.ReplicaStatus{
 		Group: s.Group.String(), Keyspace: keyspace, Mode: s.Mode.String(), Role: s.Role, Leader: s.Leader,
 		Term: s.Term, Applied: s.Applied, Revision: s.Revision, Vector: s.Vector, Members: s.Members,
 		Ready: s.Ready, Detail: s.Detail, NonVoters: s.NonVoters, Epoch: s.Epoch, Backlog: s.Backlog,
 		Emptied: s.Emptied, Lost: s.Lost, Actor: s.Actor,
+		Stalls: stallsOf(r).message(), Active: r.Progress().Idle(time.Time{}) < activeTime,
 	}
 }
 

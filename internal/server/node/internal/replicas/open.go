@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap"
 	"github.com/dialkv/dialkv/store/cp"
@@ -26,6 +27,7 @@ type Replica interface {
 	keycopy.Replica
 	Peek(key string) ([]store.Item, error)
 	Size() uint64
+	Progress() *stall.Progress
 	inspect(id store.GroupID, key string) (*kvpb.InspectResponse, error)
 	// The rest is for dependencies between groups: see package sessions.
 	Deps() token.Deps
