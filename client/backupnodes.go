@@ -13,6 +13,8 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -49,19 +51,36 @@ type backupStep struct {
 	shard      uint32
 	leader     bool // ask the leader first, instead of last
 	repeatable repeatable
+	// replicates is set if the node is silent while it receives and replicates the data of the request.
+	replicates bool
 	// send makes one attempt. again reports that all members were asked before.
 	send func(ctx context.Context, cc *transport.Conn, w watchdog, again bool) error
 }
 
 // watchdog cancels an attempt whose node is silent.
-type watchdog struct{ timer *time.Timer }
+type watchdog struct{ timer *stall.Timer }
 
 // wait calls a function that waits for the node. The time between such calls is not limited, because
 // the caller's own file may be slow.
 func (w watchdog) wait(call func() error) error {
-	w.timer.Reset(backupSilence)
+	w.timer.Reset()
 	defer w.timer.Stop()
 	return call()
+}
+
+// noteWhile calls advancing at intervals, and notes progress whenever it returns true, until ctx ends.
+func noteWhile(ctx context.Context, progress *stall.Progress, advancing func() bool) {
+	for sleep.For(ctx, backupSilence/6) == nil {
+		if advancing() {
+			progress.Note()
+		}
+	}
+}
+
+// isActive reports whether a node says that its replica of a group transfers or stores writes.
+func isActive(ctx context.Context, cc *transport.Conn, group store.GroupID) bool {
+	status, _ := kvpb.NewAdminClient(cc).Status(ctx, new(kvpb.StatusRequest)) // nil after an error
+	return slices.ContainsFunc(status.GetReplicas(), func(r *kvpb.ReplicaStatus) bool { return r.GetActive() && r.GetGroup() == group.String() })
 }
 
 // run makes the patient call of a step. It returns NoSuchKeyspace if the keyspace was deleted.
@@ -75,8 +94,14 @@ func (b *backupNodes) run(ctx context.Context, s backupStep) error {
 	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
 		ctx, stop := context.WithCancelCause(ctx)
 		defer stop(nil)
-		w := watchdog{time.AfterFunc(backupSilence, func() { stop(errStalled) })}
+		progress := new(stall.Progress)
+		w := watchdog{progress.AfterFunc(backupSilence, func() { stop(errStalled) })}
 		defer w.timer.Stop()
+		if s.replicates {
+			began, group := time.Now(), k.group
+			go noteWhile(ctx, progress, func() bool { return cc.Transfers.Delays(began) })
+			go noteWhile(ctx, progress, func() bool { return isActive(ctx, cc, group) })
+		}
 		err := s.send(ctx, cc, w, k.route.rounds > 1)
 		switch e := store.AsError(err); {
 		case e == nil:

@@ -370,7 +370,7 @@ func (r *backupRestorer) fillGroup(ctx context.Context, staging shard.Keyspace, 
 	first := &kvpb.RestoreGroupRequest{
 		Cluster: r.c.router.Cluster(), KeyspaceId: staging.ID, Shard: shard, Absent: r.absent, Generation: r.generation,
 	}
-	step := backupStep{keyspace: staging, shard: shard, leader: true}
+	step := backupStep{keyspace: staging, shard: shard, leader: true, replicates: true}
 	if staging.Mode == store.AP { // a cp group is replaced, so it may be sent again
 		step.repeatable = nowhere
 	}

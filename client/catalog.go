@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -55,7 +56,7 @@ func configOf(k shard.Keyspace) KeyspaceConfig {
 const keyspaceTimeout = time.Minute
 
 // CreateKeyspace creates a keyspace, waits until all its groups serve, and returns a handle on it.
-// Without a deadline it takes a minute at most.
+// Without a deadline it fails after a minute without progress.
 //
 // If the name is taken, the error is AlreadyExists. NotReplicated means that the keyspace exists and
 // a group does not serve yet, and Unknown that it may exist: see Keyspaces.
@@ -66,8 +67,9 @@ func (c *Client) CreateKeyspace(ctx context.Context, cfg KeyspaceConfig) (*Keysp
 	if cfg.ReadOnly {
 		return nil, &store.Error{Code: store.Invalid, Op: "create", Keyspace: cfg.Name, Msg: "a new keyspace cannot be read-only", Try: "a KeyspaceConfig without ReadOnly"}
 	}
-	ctx, cancel := limited(ctx, 0, keyspaceTimeout)
-	defer cancel()
+	timed := withTimeout(ctx, 0, keyspaceTimeout, true)
+	defer timed.End()
+	ctx = timed
 	if cfg.LeaderZone != "" {
 		if err := c.checkFeature(ctx, clusterversion.LeaderZone, "create", cfg.Name); err != nil {
 			return nil, err
@@ -102,6 +104,7 @@ func (k *Keyspace) serves(ctx context.Context, groups uint32) error {
 		if err != nil && store.AsError(err).Code != store.Denied {
 			return err
 		}
+		deadline.Renew(ctx)
 	}
 	return nil
 }

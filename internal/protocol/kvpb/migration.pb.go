@@ -587,6 +587,87 @@ func (x *CoordinatesResponse) GetRunning() bool {
 	return false
 }
 
+type StepsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepsRequest) Reset() {
+	*x = StepsRequest{}
+	mi := &file_kv_v1_migration_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepsRequest) ProtoMessage() {}
+
+func (x *StepsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_migration_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepsRequest.ProtoReflect.Descriptor instead.
+func (*StepsRequest) Descriptor() ([]byte, []int) {
+	return file_kv_v1_migration_proto_rawDescGZIP(), []int{8}
+}
+
+type StepsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By group: whether its replica has recently transferred or stored writes.
+	Advancing     map[string]bool `protobuf:"bytes,1,rep,name=advancing,proto3" json:"advancing,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepsResponse) Reset() {
+	*x = StepsResponse{}
+	mi := &file_kv_v1_migration_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepsResponse) ProtoMessage() {}
+
+func (x *StepsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_migration_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepsResponse.ProtoReflect.Descriptor instead.
+func (*StepsResponse) Descriptor() ([]byte, []int) {
+	return file_kv_v1_migration_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *StepsResponse) GetAdvancing() map[string]bool {
+	if x != nil {
+		return x.Advancing
+	}
+	return nil
+}
+
 var File_kv_v1_migration_proto protoreflect.FileDescriptor
 
 const file_kv_v1_migration_proto_rawDesc = "" +
@@ -647,14 +728,21 @@ const file_kv_v1_migration_proto_rawDesc = "" +
 	"\x12CoordinatesRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"/\n" +
 	"\x13CoordinatesResponse\x12\x18\n" +
-	"\arunning\x18\x01 \x01(\bR\arunning2\xc9\x02\n" +
+	"\arunning\x18\x01 \x01(\bR\arunning\"\x0e\n" +
+	"\fStepsRequest\"\x97\x01\n" +
+	"\rStepsResponse\x12H\n" +
+	"\tadvancing\x18\x01 \x03(\v2*.dialkv.kv.v1.StepsResponse.AdvancingEntryR\tadvancing\x1a<\n" +
+	"\x0eAdvancingEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x012\x8b\x03\n" +
 	"\tMigration\x12F\n" +
 	"\aBarrier\x12\x1c.dialkv.kv.v1.BarrierRequest\x1a\x1d.dialkv.kv.v1.BarrierResponse\x12O\n" +
 	"\n" +
 	"ExportKeys\x12\x1f.dialkv.kv.v1.ExportKeysRequest\x1a .dialkv.kv.v1.ExportKeysResponse\x12O\n" +
 	"\n" +
 	"ImportKeys\x12\x1f.dialkv.kv.v1.ImportKeysRequest\x1a .dialkv.kv.v1.ImportKeysResponse\x12R\n" +
-	"\vCoordinates\x12 .dialkv.kv.v1.CoordinatesRequest\x1a!.dialkv.kv.v1.CoordinatesResponseB1Z/github.com/dialkv/dialkv/internal/protocol/kvpbb\x06proto3"
+	"\vCoordinates\x12 .dialkv.kv.v1.CoordinatesRequest\x1a!.dialkv.kv.v1.CoordinatesResponse\x12@\n" +
+	"\x05Steps\x12\x1a.dialkv.kv.v1.StepsRequest\x1a\x1b.dialkv.kv.v1.StepsResponseB1Z/github.com/dialkv/dialkv/internal/protocol/kvpbb\x06proto3"
 
 var (
 	file_kv_v1_migration_proto_rawDescOnce sync.Once
@@ -668,7 +756,7 @@ func file_kv_v1_migration_proto_rawDescGZIP() []byte {
 	return file_kv_v1_migration_proto_rawDescData
 }
 
-var file_kv_v1_migration_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_kv_v1_migration_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_kv_v1_migration_proto_goTypes = []any{
 	(*BarrierRequest)(nil),      // 0: dialkv.kv.v1.BarrierRequest
 	(*BarrierResponse)(nil),     // 1: dialkv.kv.v1.BarrierResponse
@@ -678,26 +766,32 @@ var file_kv_v1_migration_proto_goTypes = []any{
 	(*ImportKeysResponse)(nil),  // 5: dialkv.kv.v1.ImportKeysResponse
 	(*CoordinatesRequest)(nil),  // 6: dialkv.kv.v1.CoordinatesRequest
 	(*CoordinatesResponse)(nil), // 7: dialkv.kv.v1.CoordinatesResponse
-	(*logpb.KeyCopy)(nil),       // 8: dialkv.log.v1.KeyCopy
-	(*logpb.Import)(nil),        // 9: dialkv.log.v1.Import
+	(*StepsRequest)(nil),        // 8: dialkv.kv.v1.StepsRequest
+	(*StepsResponse)(nil),       // 9: dialkv.kv.v1.StepsResponse
+	nil,                         // 10: dialkv.kv.v1.StepsResponse.AdvancingEntry
+	(*logpb.KeyCopy)(nil),       // 11: dialkv.log.v1.KeyCopy
+	(*logpb.Import)(nil),        // 12: dialkv.log.v1.Import
 }
 var file_kv_v1_migration_proto_depIdxs = []int32{
-	8, // 0: dialkv.kv.v1.ExportKeysResponse.changed:type_name -> dialkv.log.v1.KeyCopy
-	8, // 1: dialkv.kv.v1.ExportKeysResponse.page:type_name -> dialkv.log.v1.KeyCopy
-	9, // 2: dialkv.kv.v1.ImportKeysRequest.import:type_name -> dialkv.log.v1.Import
-	0, // 3: dialkv.kv.v1.Migration.Barrier:input_type -> dialkv.kv.v1.BarrierRequest
-	2, // 4: dialkv.kv.v1.Migration.ExportKeys:input_type -> dialkv.kv.v1.ExportKeysRequest
-	4, // 5: dialkv.kv.v1.Migration.ImportKeys:input_type -> dialkv.kv.v1.ImportKeysRequest
-	6, // 6: dialkv.kv.v1.Migration.Coordinates:input_type -> dialkv.kv.v1.CoordinatesRequest
-	1, // 7: dialkv.kv.v1.Migration.Barrier:output_type -> dialkv.kv.v1.BarrierResponse
-	3, // 8: dialkv.kv.v1.Migration.ExportKeys:output_type -> dialkv.kv.v1.ExportKeysResponse
-	5, // 9: dialkv.kv.v1.Migration.ImportKeys:output_type -> dialkv.kv.v1.ImportKeysResponse
-	7, // 10: dialkv.kv.v1.Migration.Coordinates:output_type -> dialkv.kv.v1.CoordinatesResponse
-	7, // [7:11] is the sub-list for method output_type
-	3, // [3:7] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	11, // 0: dialkv.kv.v1.ExportKeysResponse.changed:type_name -> dialkv.log.v1.KeyCopy
+	11, // 1: dialkv.kv.v1.ExportKeysResponse.page:type_name -> dialkv.log.v1.KeyCopy
+	12, // 2: dialkv.kv.v1.ImportKeysRequest.import:type_name -> dialkv.log.v1.Import
+	10, // 3: dialkv.kv.v1.StepsResponse.advancing:type_name -> dialkv.kv.v1.StepsResponse.AdvancingEntry
+	0,  // 4: dialkv.kv.v1.Migration.Barrier:input_type -> dialkv.kv.v1.BarrierRequest
+	2,  // 5: dialkv.kv.v1.Migration.ExportKeys:input_type -> dialkv.kv.v1.ExportKeysRequest
+	4,  // 6: dialkv.kv.v1.Migration.ImportKeys:input_type -> dialkv.kv.v1.ImportKeysRequest
+	6,  // 7: dialkv.kv.v1.Migration.Coordinates:input_type -> dialkv.kv.v1.CoordinatesRequest
+	8,  // 8: dialkv.kv.v1.Migration.Steps:input_type -> dialkv.kv.v1.StepsRequest
+	1,  // 9: dialkv.kv.v1.Migration.Barrier:output_type -> dialkv.kv.v1.BarrierResponse
+	3,  // 10: dialkv.kv.v1.Migration.ExportKeys:output_type -> dialkv.kv.v1.ExportKeysResponse
+	5,  // 11: dialkv.kv.v1.Migration.ImportKeys:output_type -> dialkv.kv.v1.ImportKeysResponse
+	7,  // 12: dialkv.kv.v1.Migration.Coordinates:output_type -> dialkv.kv.v1.CoordinatesResponse
+	9,  // 13: dialkv.kv.v1.Migration.Steps:output_type -> dialkv.kv.v1.StepsResponse
+	9,  // [9:14] is the sub-list for method output_type
+	4,  // [4:9] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_migration_proto_init() }
@@ -715,7 +809,7 @@ func file_kv_v1_migration_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_migration_proto_rawDesc), len(file_kv_v1_migration_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

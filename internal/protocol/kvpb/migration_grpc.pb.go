@@ -25,6 +25,7 @@ const (
 	Migration_ExportKeys_FullMethodName  = "/dialkv.kv.v1.Migration/ExportKeys"
 	Migration_ImportKeys_FullMethodName  = "/dialkv.kv.v1.Migration/ImportKeys"
 	Migration_Coordinates_FullMethodName = "/dialkv.kv.v1.Migration/Coordinates"
+	Migration_Steps_FullMethodName       = "/dialkv.kv.v1.Migration/Steps"
 )
 
 // MigrationClient is the client API for Migration service.
@@ -41,6 +42,8 @@ type MigrationClient interface {
 	ImportKeys(ctx context.Context, in *ImportKeysRequest, opts ...grpc.CallOption) (*ImportKeysResponse, error)
 	// Coordinates reports whether the node is running a migration.
 	Coordinates(ctx context.Context, in *CoordinatesRequest, opts ...grpc.CallOption) (*CoordinatesResponse, error)
+	// Steps lists the groups for which the node is serving one of these calls. Releases up to c7b9f921 lack it.
+	Steps(ctx context.Context, in *StepsRequest, opts ...grpc.CallOption) (*StepsResponse, error)
 }
 
 type migrationClient struct {
@@ -91,6 +94,16 @@ func (c *migrationClient) Coordinates(ctx context.Context, in *CoordinatesReques
 	return out, nil
 }
 
+func (c *migrationClient) Steps(ctx context.Context, in *StepsRequest, opts ...grpc.CallOption) (*StepsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StepsResponse)
+	err := c.cc.Invoke(ctx, Migration_Steps_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MigrationServer is the server API for Migration service.
 // All implementations must embed UnimplementedMigrationServer
 // for forward compatibility.
@@ -105,6 +118,8 @@ type MigrationServer interface {
 	ImportKeys(context.Context, *ImportKeysRequest) (*ImportKeysResponse, error)
 	// Coordinates reports whether the node is running a migration.
 	Coordinates(context.Context, *CoordinatesRequest) (*CoordinatesResponse, error)
+	// Steps lists the groups for which the node is serving one of these calls. Releases up to c7b9f921 lack it.
+	Steps(context.Context, *StepsRequest) (*StepsResponse, error)
 	mustEmbedUnimplementedMigrationServer()
 }
 
@@ -126,6 +141,9 @@ func (UnimplementedMigrationServer) ImportKeys(context.Context, *ImportKeysReque
 }
 func (UnimplementedMigrationServer) Coordinates(context.Context, *CoordinatesRequest) (*CoordinatesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Coordinates not implemented")
+}
+func (UnimplementedMigrationServer) Steps(context.Context, *StepsRequest) (*StepsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Steps not implemented")
 }
 func (UnimplementedMigrationServer) mustEmbedUnimplementedMigrationServer() {}
 func (UnimplementedMigrationServer) testEmbeddedByValue()                   {}
@@ -220,6 +238,24 @@ func _Migration_Coordinates_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Migration_Steps_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StepsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MigrationServer).Steps(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Migration_Steps_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MigrationServer).Steps(ctx, req.(*StepsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Migration_ServiceDesc is the grpc.ServiceDesc for Migration service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -242,6 +278,10 @@ var Migration_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Coordinates",
 			Handler:    _Migration_Coordinates_Handler,
+		},
+		{
+			MethodName: "Steps",
+			Handler:    _Migration_Steps_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

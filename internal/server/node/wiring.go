@@ -151,7 +151,7 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	patient.Slack = peers.Timeout // for distant nodes
 	p.quotas = quota.New(quota.Config{Node: self, Topology: p.catalog.Topology, Changed: p.catalog.Next, Size: p.replicas.Size, Statuses: patient.Statuses})
 	p.links = peers.NewLinks(peers.LinksConfig{
-		Node: self, Logger: log,
+		Node: self, Logger: log, ProbeLarge: n.endpoint.ProbeLarge, Alive: p.members.Has,
 		Names: func() []string { return slices.DeleteFunc(n.book.Names(), p.catalog.Removed) },
 		Probe: func(ctx context.Context, name string) (link.Broken, bool) {
 			return n.endpoint.Probe(ctx, name, func() bool { return !p.members.IgnoresPings(ctx, name) })
@@ -159,7 +159,7 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	})
 	p.migrations = migration.New(migration.Config{
 		Node: self, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Sessions: p.sessions,
-		Peers: patient, Dial: p.pool.Migration, Sync: n.engine.Sync, Logger: log,
+		Peers: patient, Dial: p.pool.Migration, Transfers: p.pool.Transfers, Sync: n.engine.Sync, Logger: log,
 	})
 	administration := admin.New(admin.Config{
 		Node: self, Cluster: cluster, Encrypted: n.certs != nil, AllowFaults: n.cfg.AllowFaults, Migrations: p.migrations,

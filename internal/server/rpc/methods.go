@@ -95,6 +95,7 @@ var requirements = map[string]requirement{
 	kvpb.Migration_Barrier_FullMethodName:     {nodesOnly: true},
 	kvpb.Migration_ExportKeys_FullMethodName:  {nodesOnly: true},
 	kvpb.Migration_ImportKeys_FullMethodName:  {nodesOnly: true},
+	kvpb.Migration_Steps_FullMethodName:       {nodesOnly: true},
 	kvpb.Migration_Coordinates_FullMethodName: {nodesOnly: true},
 
 	kvpb.Backup_BeginBackup_FullMethodName:     {rights: auth.Read | auth.Admin}, // it returns the hashes of tokens

@@ -19,6 +19,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -124,7 +125,12 @@ func (cs *Commands) createCommand() *cobra.Command {
 			if err := checkCreate(cmd, &r, replicas, groups); err != nil {
 				return err
 			}
-			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
+			ctx := deadline.Soft(cmd.Context(), patience)
+			if cmd.Flags().Changed("timeout") {
+				ctx = deadline.With(cmd.Context(), time.Now().Add(patience))
+			}
+			defer ctx.End()
+			return cs.target.With(func(c localcluster.Cluster) error {
 				if err := checkFeatures(ctx, c, features{clusterversion.LeaderZone: r.LeaderZone != "", clusterversion.Quotas: quota != 0}); err != nil {
 					return err
 				}
@@ -149,7 +155,7 @@ func (cs *Commands) createCommand() *cobra.Command {
 	f.StringVar(&r.Durability, "durability", "", "ap: "+strings.Join(store.DurabilityNames, ", ")+"; the default is fsync")
 	cli.Complete(cmd, "w", "local", "majority", "all")
 	cli.Complete(cmd, "durability", store.DurabilityNames...)
-	f.DurationVar(&patience, "timeout", 20*time.Second, "how long to wait until every group is ready")
+	f.DurationVar(&patience, "timeout", 20*time.Second, "how long to wait until every group is ready; the default restarts after each progress")
 	return cmd
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
@@ -262,14 +263,19 @@ func CreateKeyspace(ctx context.Context, c localcluster.Cluster, r *kvpb.CreateK
 }
 
 // AwaitServing waits until every member of every group serves the keyspace. If ctx ends first, it
-// returns NotReplicated with the nodes that are not ready.
+// returns NotReplicated with the nodes that are not ready. Progress renews a soft deadline.
 func AwaitServing(ctx context.Context, c localcluster.Cluster, k shard.Keyspace) error {
 	var waiting []string
+	most := -1
 	for range sleep.Ticks(ctx, 50*time.Millisecond) {
 		// A poll has its own timeout. If ctx interrupted it, healthy nodes would count as not ready.
-		waiting = notReady(ReportedState(context.WithoutCancel(ctx), c), k)
-		if len(waiting) == 0 {
+		var steps int
+		if waiting, steps = notReady(ReportedState(context.WithoutCancel(ctx), c), k); len(waiting) == 0 {
 			return nil
+		}
+		if steps > most {
+			most = steps
+			deadline.Renew(ctx)
 		}
 	}
 	return &store.Error{
@@ -279,8 +285,8 @@ func AwaitServing(ctx context.Context, c localcluster.Cluster, k shard.Keyspace)
 }
 
 // notReady returns the nodes that do not yet serve all of their groups of the keyspace.
-func notReady(s clusterstate.State, k shard.Keyspace) []string {
-	var waiting []string
+// steps grows with each replica that opens or begins to serve.
+func notReady(s clusterstate.State, k shard.Keyspace) (waiting []string, steps int) {
 	for _, n := range s.Nodes {
 		holds, serves := 0, 0
 		for _, members := range k.Placement {
@@ -289,13 +295,16 @@ func notReady(s clusterstate.State, k shard.Keyspace) []string {
 			}
 		}
 		for _, r := range n.Status.GetReplicas() {
-			if r.GetKeyspace() == k.Name && clusterstate.Serves(r) {
-				serves++
+			if r.GetKeyspace() != k.Name {
+				continue
+			}
+			if steps++; clusterstate.Serves(r) {
+				steps, serves = steps+1, serves+1
 			}
 		}
 		if serves < holds {
 			waiting = append(waiting, n.ID)
 		}
 	}
-	return waiting
+	return waiting, steps
 }

@@ -10,29 +10,24 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc"
 
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/shard"
-	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
+// These limit the time without progress: see withPatience.
 const (
 	confirmWait = 8 * time.Second  // for all replicas; above the grace period of convergence
 	stepWait    = 30 * time.Second // for one step of the copy, which outlasts an election or the opening of all groups
-
-	firstAttempt                 = 2 * time.Second // doubles after each timeout
-	minRetryPause, maxRetryPause = 5 * time.Millisecond, 200 * time.Millisecond
 )
 
 // Confirm returns when all replicas of a keyspace follow its current settings, and have all writes that were accepted
 // before. It returns the cp members that have not confirmed that. They cannot accept writes without their majority.
 func (s *Service) Confirm(ctx context.Context, k shard.Keyspace) (lagging []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, confirmWait)
+	ctx, cancel := withPatience(ctx, confirmWait)
 	defer cancel()
 	if !s.cfg.Catalog.Sync(ctx) {
 		return nil, errNoCatalog
@@ -158,37 +153,4 @@ func (g group) barrier(ctx context.Context, nodes []string, r *kvpb.BarrierReque
 		}
 	}
 	return responses, nil
-}
-
-// call sends an idempotent request to the nodes in turn, beginning with first, until one serves it. It returns that
-// node. If ctx ends before, the error is Unavailable.
-func call[Request, Response any](ctx context.Context, s *Service, nodes []string, first string,
-	method func(kvpb.MigrationClient, context.Context, Request, ...grpc.CallOption) (Response, error), r Request,
-) (response Response, node string, err error) {
-	i, limit := max(slices.Index(nodes, first), 0), firstAttempt
-	for pause := minRetryPause; ; pause = min(2*pause, maxRetryPause) {
-		node = nodes[i]
-		e := store.AsError(within(ctx, limit, func(ctx context.Context) error {
-			client, err := s.cfg.Dial(node)
-			if err != nil {
-				return err
-			}
-			if response, err = method(client, ctx, r); ctx.Err() != nil {
-				limit *= 2
-			}
-			return protocol.FromStatus(err)
-		}))
-		switch {
-		case e == nil:
-			return response, node, nil
-		case !e.Retryable():
-			return response, node, e
-		case sleep.For(ctx, pause) != nil:
-			return response, node, &store.Error{Code: store.Unavailable, Node: node, Msg: "a step timed out: " + e.Error(), Try: "kvctl cluster status"}
-		case slices.Contains(nodes, e.Leader):
-			i = slices.Index(nodes, e.Leader)
-		default:
-			i = (i + 1) % len(nodes)
-		}
-	}
 }

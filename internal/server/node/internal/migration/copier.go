@@ -67,7 +67,7 @@ func (c *copier) nearest(k shard.Keyspace, n uint32) string {
 
 // copyAll copies each key at least once.
 func (c *copier) copyAll(ctx context.Context) error {
-	err := eachGroup(ctx, c.to, c.flush) // waits until the new groups serve, before the first position ages
+	err := c.flushAll(ctx) // waits until the new groups serve, before the first position ages
 	for err == nil && slices.ContainsFunc(c.sources, func(s source) bool { return s.page != nil }) {
 		_, _, err = c.round(ctx, keyRange{})
 	}
@@ -136,7 +136,7 @@ func (c *copier) verify(ctx context.Context) error {
 
 // export reads from each group of a keyspace. prepare completes the request, and returns the node to ask.
 func (c *copier) export(ctx context.Context, k shard.Keyspace, keys keyRange, prepare func(uint32, *kvpb.ExportKeysRequest) string) ([]*kvpb.ExportKeysResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, stepWait)
+	ctx, cancel := withPatience(ctx, stepWait)
 	defer cancel()
 	responses := make([]*kvpb.ExportKeysResponse, k.Groups)
 	return responses, eachGroup(ctx, k, func(ctx context.Context, n uint32) (err error) {
@@ -172,10 +172,10 @@ func (c *copier) round(ctx context.Context, keys keyRange) (_ digest, behind boo
 		}
 		behind = behind || r.Behind
 	}
-	return digestOf(responses), behind, eachGroup(ctx, c.to, func(ctx context.Context, n uint32) error {
+	for n := range c.targets {
 		c.targets[n].queue = append(c.targets[n].queue, batchesOf(copies[n])...)
-		return c.flush(ctx, n)
-	})
+	}
+	return digestOf(responses), behind, c.flushAll(ctx)
 }
 
 // checkMembers returns an error if a group has had other members since the copy began.
@@ -213,6 +213,11 @@ func (c *copier) advance(s *source, r *kvpb.ExportKeysResponse) error {
 	return nil
 }
 
+// flushAll imports the queues of all new groups. They share links and disks, so the progress of one counts for all.
+func (c *copier) flushAll(ctx context.Context) error {
+	return within(ctx, stepWait, func(ctx context.Context) error { return eachGroup(ctx, c.to, c.flush) })
+}
+
 // flush imports the queue of a new group. A batch keeps its number until it is confirmed.
 func (c *copier) flush(ctx context.Context, n uint32) error {
 	t, nodes := &c.targets[n], c.to.Members(n)
@@ -221,9 +226,8 @@ func (c *copier) flush(ctx context.Context, n uint32) error {
 	}
 	for len(t.queue) > 0 {
 		r := &kvpb.ImportKeysRequest{KeyspaceId: c.to.ID, Shard: n, Import: &logpb.Import{Number: t.imports + 1, Keys: t.queue[0]}}
-		limited, cancel := context.WithTimeout(ctx, stepWait)
-		response, node, err := call(limited, c.Service, nodes, t.node, kvpb.MigrationClient.ImportKeys, r)
-		if cancel(); err != nil {
+		response, node, err := call(ctx, c.Service, nodes, t.node, kvpb.MigrationClient.ImportKeys, r)
+		if err != nil {
 			return err
 		}
 		t.node, t.imports, t.entry, t.queue = node, t.imports+1, response.Entry, slices.Delete(t.queue, 0, 1)

@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -18,7 +19,7 @@ import (
 
 const (
 	moveWait      = time.Minute     // for the replicas that are moving when a migration begins
-	maxPause      = 4 * time.Second // a pause takes about 2 s at round trips of 150 ms
+	pauseWait     = 4 * time.Second // without progress, while the keyspace is paused
 	pauseAttempts = 3
 	pauseInterval = time.Second // between two attempts
 	catalogWait   = 5 * time.Second
@@ -67,7 +68,7 @@ func (j *job) copyAndSwitch(ctx context.Context) error {
 		// A rehearsal without the pause finds absent nodes, and leaves little to copy and to sync.
 		err := within(ctx, stepWait, func(ctx context.Context) error { return j.converge(ctx, c) })
 		if err == nil {
-			err = within(ctx, maxPause, func(ctx context.Context) error { return j.pauseAndSwitch(ctx, c) })
+			err = within(ctx, pauseWait, func(ctx context.Context) error { return j.pauseAndSwitch(ctx, c) })
 		} else if !errors.Is(err, leasesHeld) {
 			return err
 		}
@@ -82,7 +83,7 @@ func (j *job) copyAndSwitch(ctx context.Context) error {
 }
 
 func within(ctx context.Context, limit time.Duration, do func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := withPatience(ctx, limit)
 	defer cancel()
 	return do(ctx)
 }
@@ -132,6 +133,7 @@ func (j *job) pauseAndSwitch(ctx context.Context, c *copier) error {
 	if err := j.cfg.Catalog.PauseSource(ctx, j.target, true); err != nil {
 		return err
 	}
+	deadline.Renew(ctx)
 	if !j.cfg.Catalog.Sync(ctx) {
 		return errNoCatalog
 	}
@@ -238,7 +240,7 @@ func (j *job) confirmSource(ctx context.Context) (state sourceState, err error) 
 
 // finish aborts a migration that has failed, and returns its outcome. A switch may have succeeded despite an error.
 func (j *job) finish(ctx context.Context, failure error) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), catalogWait)
+	ctx, cancel := withPatience(context.WithoutCancel(ctx), catalogWait)
 	defer cancel()
 	if j.target.ID == 0 {
 		return unchanged(failure)

@@ -58,6 +58,7 @@ func (s *Service) replica(ctx context.Context, keyspace uint64, shard uint32, en
 
 // Barrier returns when the node has a state of the catalog, and of one group, on disk.
 func (s *Service) Barrier(ctx context.Context, r *kvpb.BarrierRequest) (*kvpb.BarrierResponse, error) {
+	defer s.serve(r)()
 	if _, ok := s.cfg.Catalog.AwaitFloor(ctx, func(*catalog.Floor) bool { return s.cfg.Catalog.Topology().Revision >= r.Revision }); !ok {
 		return nil, store.Expired(ctx, "the catalog")
 	}
@@ -109,6 +110,7 @@ func (s *Service) apply(ctx context.Context, replica replicas.Replica, r *kvpb.B
 
 // ImportKeys writes to a group of a staging keyspace.
 func (s *Service) ImportKeys(ctx context.Context, r *kvpb.ImportKeysRequest) (*kvpb.ImportKeysResponse, error) {
+	defer s.serve(r)()
 	replica, err := s.replica(ctx, r.KeyspaceId, r.Shard)
 	if err != nil {
 		return nil, err
@@ -122,6 +124,7 @@ func (s *Service) ImportKeys(ctx context.Context, r *kvpb.ImportKeysRequest) (*k
 
 // ExportKeys reads from one view of the node's replica.
 func (s *Service) ExportKeys(ctx context.Context, r *kvpb.ExportKeysRequest) (*kvpb.ExportKeysResponse, error) {
+	defer s.serve(r)()
 	replica, err := s.replica(ctx, r.KeyspaceId, r.Shard, r.Entry)
 	if err != nil {
 		return nil, err

@@ -61,7 +61,7 @@ func (s *Service) newJob(ctx context.Context, r *kvpb.MigrateRequest) (_ *job, e
 
 // plan checks that the source can be migrated now, and estimates the space that this takes.
 func (j *job) plan(ctx context.Context) (*kvpb.MigrationPlan, error) {
-	ctx, cancel := context.WithTimeout(ctx, confirmWait)
+	ctx, cancel := withPatience(ctx, confirmWait)
 	defer cancel()
 	state, err := j.confirmSource(ctx)
 	if err != nil {

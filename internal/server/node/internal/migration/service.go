@@ -3,6 +3,7 @@
 // The node that receives a request plans the migration (plan.go) and coordinates it (job.go). It moves the keys
 // (copier.go), and makes all replicas confirm each step (confirm.go). Every node serves these calls for its own replicas
 // (member.go), and the catalog's leader aborts a migration whose coordinator is gone (watchdog.go).
+// A call lasts as long as it makes progress (steps.go).
 package migration
 
 import (
@@ -11,11 +12,13 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/singleflight"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
@@ -31,22 +34,25 @@ const progressInterval = 500 * time.Millisecond
 
 // Config configures a Service.
 type Config struct {
-	Node     string
-	Catalog  *catalog.Catalog
-	Replicas *replicas.Host
-	Topology *topology.View
-	Sessions rpc.Sessions
-	Peers    peers.Client
-	Dial     func(node string) (kvpb.MigrationClient, error)
-	Sync     func() error // makes the node's state durable
-	Logger   *slog.Logger
+	Node      string
+	Catalog   *catalog.Catalog
+	Replicas  *replicas.Host
+	Topology  *topology.View
+	Sessions  rpc.Sessions
+	Peers     peers.Client
+	Dial      func(node string) (kvpb.MigrationClient, error)
+	Transfers func(node string) *liveconn.Transfers // of the connection that Dial uses
+	Sync      func() error                          // makes the node's state durable
+	Logger    *slog.Logger
 }
 
 // Service serves the Migration API. Package rpc has checked the permissions of the caller.
 type Service struct {
 	kvpb.UnsafeMigrationServer
 	cfg     Config
-	running sync.Map // has the staging names of the migrations that this node coordinates
+	running sync.Map           // has the staging names of the migrations that this node coordinates
+	serving sync.Map           // has the time at which each request in progress has arrived
+	asking  singleflight.Group // shares the calls of Steps to each node
 }
 
 // New returns a service. The caller runs AbortOrphans once, and FollowGate for each replica.

@@ -44,7 +44,7 @@ func (s *Service) AbortOrphans(ctx context.Context) error {
 
 func (s *Service) abortIfOrphaned(ctx context.Context, k shard.Keyspace, silentSince *sync.Map) {
 	since, _ := silentSince.LoadOrStore(k.ID, time.Now())
-	limited, cancel := context.WithTimeout(ctx, pausedSilence)
+	limited, cancel := withPatience(ctx, pausedSilence)
 	defer cancel()
 	r, _, err := call(limited, s, []string{k.Migration.Coordinator}, "", kvpb.MigrationClient.Coordinates, &kvpb.CoordinatesRequest{Name: k.Name})
 	switch {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
@@ -200,10 +201,16 @@ func (b *balancerTerm) begin(ctx context.Context, t shard.Topology, plan []shard
 // callOffSilent calls off the moves whose target has been silent for long, if their source can stay. Such
 // a move would hold up the repairs of its group.
 func (b *balancerTerm) callOffSilent(ctx context.Context, t shard.Topology, running []shard.Relocation) {
+	patient := b.cfg.Peers
+	patient.Slack = liveconn.Timeout // the copy itself may delay responses on a slow link
 	for _, r := range running {
 		since, silent := b.silentSince[r.To]
 		from, known := t.ByName(r.From)
 		if silent && time.Since(since) >= callOffTime && known && from.State == shard.Member {
+			if patient.Answers(ctx, r.To) {
+				delete(b.silentSince, r.To)
+				continue
+			}
 			b.record(ctx, "a move is canceled because its target does not respond", r, r.CallOff())
 		}
 	}
