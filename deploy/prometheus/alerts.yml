@@ -63,7 +63,7 @@ groups:
           description: "Check that a majority of its members is up and connected. After permanent quorum loss, see docs/disaster-recovery.md."
       - alert: CommitsStuck
         expr: kv_node_raft_commit_stalled_seconds > 10
-        for: 30s
+        for: 1m
         labels: {severity: page}
         annotations:
           summary: "group {{ $labels.group }} of {{ $labels.keyspace }} commits nothing, although {{ $labels.instance }} leads it"

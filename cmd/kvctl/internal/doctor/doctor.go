@@ -44,6 +44,17 @@ func Examine(ctx context.Context, c clusterstate.Cluster, s clusterstate.State, 
 	return e
 }
 
+// MissesLiveNode reports whether a node is unreachable, although the gossip of another one lists it.
+func (e Examination) MissesLiveNode() bool {
+	listed := make(map[string]bool)
+	for _, n := range e.Nodes {
+		for _, m := range n.Status.GetMembers() {
+			listed[m.GetName()] = true
+		}
+	}
+	return slices.ContainsFunc(e.Nodes, func(n clusterstate.Node) bool { return n.State == clusterstate.Unreachable && listed[n.ID] })
+}
+
 // silent returns the nodes that did not answer.
 func (e Examination) silent() (names []string) {
 	for _, n := range e.Nodes {

@@ -19,6 +19,9 @@ import (
 	"github.com/dialkv/dialkv/internal/text/format"
 )
 
+// doctorTries is how often doctor asks a live node for its status. A saturated link delays new connections.
+const doctorTries = 4
+
 // Doctor returns the command kvctl doctor.
 func (cs *Commands) Doctor() *cobra.Command {
 	return &cobra.Command{
@@ -36,6 +39,9 @@ metrics (--admin), doctor also checks the disk and the number of rejected reques
   kvctl doctor --seeds 10.0.0.1:7400`,
 		RunE: cs.target.Run(func(ctx context.Context, c localcluster.Cluster, _ []string) error {
 			found, err := examine(ctx, c)
+			for try := 1; err == nil && found.MissesLiveNode() && try < doctorTries; try++ {
+				found, err = examine(ctx, c)
+			}
 			if err != nil {
 				return err
 			}
