@@ -145,7 +145,7 @@ func (in *inbox) dispatch(rpc raft.RPC) (raft.RPCResponse, bool) {
 // ID of the request only to look it up among the voters. It records the vote under the address.
 func (in *inbox) admitCandidate(header *raft.RPCHeader, lastIndex, lastTerm uint64) {
 	voters := in.log.confs.latest().voters()
-	if len(voters) == 0 || slices.Contains(voters, string(header.ID)) {
+	if lastIndex == 0 || len(voters) == 0 || slices.Contains(voters, string(header.ID)) {
 		return
 	}
 	if has, err := in.log.hasEntry(lastIndex, lastTerm); err == nil && !has {
