@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -403,5 +404,20 @@ func TestBlockedPacketsShowInPings(t *testing.T) {
 		if n2, n3 := r.nodes["n1"].IgnoresPings(t.Context(), "n2"), r.nodes["n1"].IgnoresPings(t.Context(), "n3"); n2 || !n3 {
 			t.Errorf("n2 ignores pings: %v, n3: %v", n2, n3)
 		}
+	})
+}
+
+func TestListOfMembersMayTakeLongerThanTheTimeout(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		cfg := Config{Meta: make([]byte, 400), Peers: func() []string { return []string{"n10"} }}
+		var all []string
+		for i := 10; i < 30; i++ {
+			all = append(all, "n"+strconv.Itoa(i))
+			r.start(all[len(all)-1], cfg)
+		}
+		r.await("n10", time.Minute, all...)
+		r.set([]link.Rule{{From: link.Any, To: "n30", Bandwidth: 3000}})
+		r.start("n30", cfg)
+		r.await("n30", 5*time.Second, append(all, "n30")...)
 	})
 }

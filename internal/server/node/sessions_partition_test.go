@@ -297,3 +297,17 @@ func TestLargeClusterIssuesAMarkOnlyWhenItIsStable(t *testing.T) {
 		}
 	})
 }
+
+// The queues of a saturated link delay every message.
+func TestDependenciesAreProvedOverASlowLink(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		groups := w.createOnEachNode("ap")
+		must(t, w.SetFaults(t.Context(), []link.Rule{{From: link.Any, To: link.Any, Kind: link.Calls, Delay: 300 * time.Millisecond}}))
+		s := w.sessionAt("n1")
+		s.put("cause", groups["n1"])
+		s = s.at("n2")
+		s.wait = 3 * time.Second
+		s.put("effect", groups["n2"])
+	})
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
@@ -245,8 +246,8 @@ func (s *Service) replicated(ctx context.Context, d token.Deps) (safe, deleted t
 
 // writeFloor adds d to the floor, and returns the mark.
 func (s *Service) writeFloor(ctx context.Context, d token.Deps) (token.Deps, error) {
-	limited, cancel := context.WithTimeout(ctx, floorWait)
-	defer cancel()
+	limited := deadline.Soft(ctx, floorWait)
+	defer limited.Free()
 	mark, err := s.cfg.Catalog.Spill(limited, d)
 	if err != nil {
 		now := time.Now()

@@ -19,8 +19,10 @@ import (
 // of the groups, and ask makes one call to each of their nodes. All answers are also noted as proofs.
 
 const (
-	// holdingsWait is how long a node has to answer.
+	// holdingsWait is how long a node has to answer, beyond the time that its last answer took.
 	holdingsWait = 400 * time.Millisecond
+	// lateWait is how long a question stays open, so that a late answer shows how slow the link is.
+	lateWait = 2 * stableWait
 	// locateWait is how long a request waits for the catalog's majority to confirm that unknown
 	// keyspaces do not exist.
 	locateWait = 250 * time.Millisecond
@@ -35,6 +37,13 @@ type peerState struct {
 	// silentSince is when the first of the questions was sent that it has not answered in time. It is nil if it has
 	// answered the last one.
 	silentSince atomic.Pointer[time.Time]
+	// latency is how many nanoseconds the last answer took, or 0 after a failure.
+	latency atomic.Int64
+}
+
+// patience returns how long to wait for an answer. A silent node must be known as such within stableWait.
+func (p *peerState) patience() time.Duration {
+	return min(holdingsWait+time.Duration(p.latency.Load()), stableWait)
 }
 
 func (s *Service) peer(node string) *peerState {
@@ -62,21 +71,34 @@ func (s *Service) peer(node string) *peerState {
 // holdings compares the replicas of another node with d. It notes all that they hold as proved, which
 // usually includes what the next writes depend on.
 func (s *Service) holdings(ctx context.Context, node string, d token.Deps) (rpc.Holdings, error) {
-	ctx, cancel := context.WithTimeout(ctx, holdingsWait)
-	defer cancel()
 	ask := s.cfg.Pool.Holdings
 	if !s.cfg.Catalog.Version().Allows(clusterversion.Holdings) {
 		ask = s.readHoldings
 	}
-	asked := time.Now()
-	held, err := ask(ctx, node, d)
-	if p := s.peer(node); err != nil && ctx.Err() != nil {
-		p.silentSince.CompareAndSwap(nil, &asked)
-	} else {
+	p, asked, done := s.peer(node), time.Now(), make(chan struct{})
+	ctx, cancel := context.WithTimeout(ctx, p.patience())
+	defer cancel()
+	var held rpc.Holdings
+	var err error
+	s.jobs.start(func(ctx context.Context) {
+		defer close(done)
+		ctx, cancel := context.WithTimeout(ctx, lateWait)
+		defer cancel()
+		if held, err = ask(ctx, node, d); err == nil {
+			p.latency.Store(int64(time.Since(asked)))
+		} else {
+			p.latency.Store(0)
+		}
+	})
+	select {
+	case <-done:
 		p.silentSince.Store(nil)
+		s.noteHeld(held)
+		return held, err
+	case <-ctx.Done():
+		p.silentSince.CompareAndSwap(nil, &asked)
+		return nil, store.Expired(ctx, node)
 	}
-	s.noteHeld(held)
-	return held, err
 }
 
 // noteHeld notes all that the replicas of another node hold as proved.
@@ -246,7 +268,7 @@ func (s *Service) locate(ctx context.Context, seen token.Deps, wait time.Duratio
 }
 
 // ask completes a survey, first from this node's replicas. It returns when enough is true for all
-// groups, or when all members have answered or had holdingsWait to do so. Nodes in skip are asked, but
+// groups, or when all members have answered or had time to do so. Nodes in skip are asked, but
 // not waited for.
 func (s *Service) ask(ctx context.Context, v *survey, skip []string, enough func(*finding) bool) {
 	wanted := s.askOwnReplicas(v, enough)

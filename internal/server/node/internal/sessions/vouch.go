@@ -66,7 +66,7 @@ func (s *Service) askPeersToVouch(d token.Deps) {
 // askToVouch asks a node about the groups in which d is still unproved, and remembers its evidence. The question names
 // no entries: d is the join of several sessions, in which a forged entry would hide the real ones.
 func (s *Service) askToVouch(ctx context.Context, node string, d token.Deps) error {
-	ctx, cancel := context.WithTimeout(ctx, holdingsWait)
+	ctx, cancel := context.WithTimeout(ctx, s.peer(node).patience())
 	defer cancel()
 	groups := slices.Collect(s.deps.unproved(d).Groups())
 	if len(groups) == 0 {
