@@ -164,7 +164,7 @@ const batchBytes = 2 << 20
 // overwritten since its oldest view, in all groups. So an idle group publishes new views, too.
 const viewAge = 10 * time.Second
 
-// remoteBatch holds the writes of one frame from a peer, in the order of the peer's log.
+// remoteBatch holds the writes that have arrived from a peer, in the order of the peer's log.
 type remoteBatch struct {
 	peer    string
 	entries []codec.Entry
