@@ -145,12 +145,11 @@ func TestAPReplicaCatchesUpBehindNarrowUplinks(t *testing.T) {
 }
 
 func TestAPCallsWithTheLargestValuePassNarrowUplinks(t *testing.T) {
-	patient := client.WithTimeout(3 * time.Minute)
 	for name, test := range map[string]func(*apCluster){
 		"majority writes": func(a *apCluster) {
 			a.faults(narrowUplinks)
-			a.must(a.put(0, store.MaxValue, client.WithW(store.WMajority), patient))
-			a.must(a.put(1, 1, client.WithW(store.WMajority), patient))
+			a.must(a.put(0, store.MaxValue, client.WithW(store.WMajority)))
+			a.must(a.put(1, 1, client.WithW(store.WMajority)))
 		},
 		"quorum read": func(a *apCluster) {
 			other, err := a.Client(a.t.Context(), "n3")
@@ -158,11 +157,11 @@ func TestAPCallsWithTheLargestValuePassNarrowUplinks(t *testing.T) {
 			defer other.Close()
 			a.faults(link.Rule{From: link.Any, To: "n3", Uplink: 32_000})
 			a.must(a.put(0, store.MaxValue, client.WithW(store.WMajority)))
-			_, err = other.Keyspace("carts").Get(a.t.Context(), "0", client.At(store.Quorum), patient)
+			_, err = other.Keyspace("carts").Get(a.t.Context(), "0", client.At(store.Quorum))
 			a.must(err)
 		},
 		"restore": func(a *apCluster) {
-			a.must(a.put(0, 370_000, client.WithW(store.WAll)))
+			a.must(a.put(0, store.MaxValue, client.WithW(store.WAll)))
 			var saved bytes.Buffer
 			cfg, err := a.Outside()
 			a.must(err)
