@@ -146,6 +146,13 @@ func TestLeaderIsElectedOnAnySetOfSlowDisks(t *testing.T) {
 	}
 }
 
+func TestNewGroupDoesNotWaitForALongTimeout(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *cp.Config) { cfg.Timing = cp.Timing{Heartbeat: 10 * time.Second, Fixed: true} })
+		slowCluster{cluster: c}.wantWrite(t, 3*time.Second)
+	})
+}
+
 func TestStalledLeaderStepsDownOnlyIfOthersCanLead(t *testing.T) {
 	for _, tt := range []struct {
 		size, stalled, dead int

@@ -130,6 +130,9 @@
 // syncs. Invariant: the extension only waits for responses. Pre-votes are repeated meanwhile, and it ends when all
 // votes are counted. Test: TestLeaderIsElectedOnAnySetOfSlowDisks.
 //
+// Liveness. With a long timeout, the first member of a group campaigns early after its start (Group.campaignEarly).
+// Invariant: it has heard of no leader, and needs pre-votes. Test: TestNewGroupDoesNotWaitForALongTimeout.
+//
 // Safety. Heartbeats have no fast path (raftnet.Transport.SetHeartbeatHandler), on which they race with appends
 // and can make logs diverge (hashicorp/raft#695). Invariant: only Raft's main goroutine changes the
 // term. Test: TestHeartbeatsWaitBehindTheFollowersWrites.

@@ -215,7 +215,7 @@ func (g *Group) Run(ctx context.Context, service Service) error {
 	drained := make(chan struct{})
 	go func() { defer close(drained); service.Propose() }()
 	tasks.Go(func() { g.watchLeadership(life, ra, observations) })
-	for _, task := range slices.Concat([]func(context.Context){g.rounds.run, g.checkDisk, g.compact}, service.Tasks) {
+	for _, task := range slices.Concat([]func(context.Context){g.rounds.run, g.checkDisk, g.campaignEarly, g.compact}, service.Tasks) {
 		tasks.Go(func() { task(life) })
 	}
 	for _, task := range service.LeaderTasks {

@@ -1,11 +1,14 @@
 package raftgroup
 
 import (
+	"cmp"
+	"context"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
 )
@@ -106,21 +109,34 @@ func (t *timers) Campaigns(term uint64) bool {
 	return ra != nil && ra.State() == raft.Candidate && ra.CurrentTerm() == term
 }
 
-// ShortenCampaign implements raftnet.Member. Raft restarts the timer of a campaign only when its heartbeat timeout
-// decreases. CheckTimeouts restores the backoff before the next campaign.
+// ShortenCampaign implements raftnet.Member. CheckTimeouts restores the backoff before the next campaign.
 func (t *timers) ShortenCampaign() {
-	ra := t.inst.raft.Load()
+	if short := t.timing.Election + 4*t.roundTrip(); t.Backoff() > short { // otherwise a new timer gains nothing
+		t.restartTimer(t.inst.raft.Load(), short)
+	}
+}
+
+// campaignEarly lets the first member of a group campaign soon after its start, even if the configured timeout is
+// long. That timeout protects a slow leader, whose followers reject the pre-vote anyway.
+func (g *Group) campaignEarly(ctx context.Context) {
+	first := slices.Index(slices.Concat(g.cfg.Bootstrap, g.timers.Voters()), g.cfg.Node) == 0
+	if first && g.cfg.Timing.Heartbeat > raftnet.DefaultTimeout && sleep.For(ctx, raftnet.DefaultTimeout) == nil {
+		if ra := g.inst.raft.Load(); ra.LastContact().IsZero() {
+			g.timers.restartTimer(ra, 0)
+		}
+	}
+}
+
+// restartTimer makes a follower check for a silent leader at once, and a candidate wait for the given election
+// timeout, unless that is 0. Raft does both only when its heartbeat timeout decreases.
+func (t *timers) restartTimer(ra *raft.Raft, election time.Duration) {
 	t.reloading.Lock()
 	defer t.reloading.Unlock()
 	conf := ra.ReloadableConfig()
-	short := max(t.timing.Election+4*t.roundTrip(), conf.HeartbeatTimeout+1)
-	if conf.ElectionTimeout <= 2*short {
-		return // a new timer would gain nothing
-	}
-	conf.ElectionTimeout = short
+	conf.ElectionTimeout = max(cmp.Or(election, conf.ElectionTimeout), conf.HeartbeatTimeout+1)
 	for _, step := range []time.Duration{1, -1} {
 		conf.HeartbeatTimeout += step
-		_ = ra.ReloadConfig(conf) // after an error the campaign only lasts longer
+		_ = ra.ReloadConfig(conf) // after an error the old timer still expires
 	}
 }
 

@@ -110,10 +110,11 @@ var errAbstains = errors.New("cp: the member leaves this election to the others"
 // request is repeated, so that the extension does not delay an election that has become possible.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	t.ballot.add(args.Term, 0)
-	until := time.Now().Add(2 * t.cfg.Member.Backoff()) // Raft draws up to twice its timeout
+	extension := t.cfg.Member.Backoff() + max(BeatsPerTimeout*t.cfg.Beat-DefaultTimeout, 0)
+	until := time.Now().Add(2 * extension) // Raft draws up to twice its timeout
 	err := t.askPreVote(id, target, args, resp)
 	for !resp.Granted && resp.Term <= args.Term && time.Now().Before(until) {
-		if sleep.For(t.ctx, BeatsPerTimeout*t.cfg.Beat) != nil || !t.cfg.Member.Campaigns(args.Term-1) {
+		if sleep.For(t.ctx, DefaultTimeout) != nil || !t.cfg.Member.Campaigns(args.Term-1) {
 			break
 		}
 		err = t.askPreVote(id, target, args, resp)

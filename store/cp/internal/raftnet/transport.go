@@ -22,6 +22,8 @@ import (
 const (
 	// RequestTimeout limits the time for which a request makes no progress.
 	RequestTimeout = 2 * time.Second
+	// DefaultTimeout is the default of the heartbeat and election timeouts.
+	DefaultTimeout = 300 * time.Millisecond
 	// BeatsPerTimeout is how many shared heartbeats there are in a heartbeat time-out.
 	BeatsPerTimeout = 3
 	// Relaxed is the factor by which a member may extend Raft's time-outs while shared heartbeats
