@@ -291,7 +291,7 @@ func checkReleaseIsRefused(t *testing.T, home, released string, p *localcluster.
 	if err != nil {
 		t.Fatal(err)
 	}
-	fails(t, home, fmt.Sprintf("(version %d)", clusterversion.Newest), released, "node", "restart", "n1")
+	fails(t, home, fmt.Sprintf("version %d)", clusterversion.Newest), released, "node", "restart", "n1")
 	if is, err := os.ReadFile(identity); err != nil || !bytes.Equal(is, was) {
 		t.Errorf("the release has changed the identity from %s to %s (%v)", was, is, err)
 	}
