@@ -101,7 +101,7 @@ func Dialed(raw net.Conn, f *Framing, t *Transfers) *Conn {
 	return c
 }
 
-// Blocked returns how long a dialer has been waiting for any response, or for the rest of a frame.
+// Blocked returns how long a dialer has been waiting for the response to a ping, or for the rest of a frame.
 func (c *Conn) Blocked() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -109,7 +109,7 @@ func (c *Conn) Blocked() time.Duration {
 	case c.in.inside():
 		return time.Since(c.frameAt)
 	case c.watch.pinged:
-		return time.Since(c.watch.wroteAt)
+		return time.Since(c.watch.wroteAt) - pingAfter
 	}
 	return 0
 }
