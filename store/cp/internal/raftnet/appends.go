@@ -276,7 +276,7 @@ func (m *Mux) receiveAppends(ctx context.Context, conn net.Conn) {
 	running.Go(func() error {
 		return writeBatches(ctx, conn, answers, func() bool { return len(slots) > 0 })
 	})
-	source := &requestReader{conn: conn, mux: m, report: func(report) {
+	source := m.newRequestReader(conn, func(report) {
 		m.noteSharedProgress()
 		if m.reportsProgress() {
 			select {
@@ -284,7 +284,7 @@ func (m *Mux) receiveAppends(ctx context.Context, conn net.Conn) {
 			default: // the queued answers show progress
 			}
 		}
-	}}
+	})
 	queues := appendQueues{waiting: make(map[appendTarget][]receivedAppend)}
 	serve := func(to appendTarget) {
 		for args, numbers := queues.take(to); args != nil; args, numbers = queues.take(to) {

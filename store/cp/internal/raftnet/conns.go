@@ -13,6 +13,9 @@ type trackedConn struct {
 	owner *Transport
 }
 
+// NetConn returns the underlying connection, for stall.OnArrival.
+func (c *trackedConn) NetConn() net.Conn { return c.Conn }
+
 // Write records that the group is busy.
 func (c *trackedConn) Write(b []byte) (int, error) {
 	if !c.owner.busy.Load() {

@@ -122,6 +122,16 @@ type requestReader struct {
 	ticking bool
 }
 
+func (m *Mux) newRequestReader(conn net.Conn, send func(report)) *requestReader {
+	r := &requestReader{conn: conn, mux: m, report: send}
+	stall.OnArrival(conn, func() { // a TLS record may take longer than the silence that is allowed
+		if r.inRequest {
+			r.awaitBytes(true)
+		}
+	})
+	return r
+}
+
 // begin waits for the first byte of the next request from in, which must read from r. Unless it fails, the caller
 // must call end when the request is complete.
 func (r *requestReader) begin(in *bufio.Reader) error {
@@ -154,8 +164,7 @@ func (r *requestReader) Read(b []byte) (n int, err error) {
 	case r.err != nil:
 		return 0, r.err
 	case r.inRequest:
-		_ = r.conn.SetReadDeadline(time.Now().Add(r.patience.Next()))
-		r.noteRead(1, false)
+		r.awaitBytes(false)
 		defer func() { r.noteRead(0, n > 0) }()
 	case r.limited:
 		_ = r.conn.SetReadDeadline(time.Time{})
@@ -163,6 +172,12 @@ func (r *requestReader) Read(b []byte) (n int, err error) {
 	r.limited = r.inRequest
 	n, r.err = r.conn.Read(b)
 	return n, r.err
+}
+
+// awaitBytes begins the wait for the next bytes of a request.
+func (r *requestReader) awaitBytes(arrived bool) {
+	_ = r.conn.SetReadDeadline(time.Now().Add(r.patience.Next()))
+	r.noteRead(1, arrived)
 }
 
 func (r *requestReader) noteRead(starved int, arrived bool) {

@@ -302,13 +302,13 @@ func (m *message) send(to io.Writer, parts ...any) error {
 // progress of slow requests.
 func (m *Mux) serve(c net.Conn, progress *stall.Progress, process func(raft.RPC) (raft.RPCResponse, bool)) {
 	defer c.Close()
-	source := &requestReader{conn: c, mux: m, report: func(r report) {
+	source := m.newRequestReader(c, func(r report) {
 		progress.Note()
 		if m.reportsProgress() {
 			_ = c.SetWriteDeadline(time.Now().Add(maxSilence))
 			_, _ = c.Write([]byte{byte(r)}) // after an error the response fails, too
 		}
-	}}
+	})
 	in := bufio.NewReaderSize(source, requestBuffer)
 	dec := codec.NewDecoder(in, decoding)
 	for source.begin(in) == nil {
