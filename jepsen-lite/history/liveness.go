@@ -14,8 +14,9 @@ type Network struct {
 	Since       time.Duration `json:"since_ns"` // when the change to this state began
 	Nodes       []string      `json:"nodes"`
 	Down        []string      `json:"down,omitempty"`
-	Started     []string      `json:"started,omitempty"` // nodes that have restarted since the previous Network
-	Cut         [][2]string   `json:"cut,omitempty"`     // links that carry nothing, from one node or region to another
+	Started     []string      `json:"started,omitempty"`  // nodes that have restarted since the previous Network
+	Cut         [][2]string   `json:"cut,omitempty"`      // links that carry nothing, from one node or region to another
+	Stalling    [][2]string   `json:"stalling,omitempty"` // links that carry only small messages
 	Keyspaces   []Placement   `json:"keyspaces"`
 	Grace       time.Duration `json:"grace_ns"`       // until calls must succeed
 	Convergence time.Duration `json:"convergence_ns"` // until writes must be visible

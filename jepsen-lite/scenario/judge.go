@@ -175,6 +175,11 @@ func (r *Recording) ownResults() []check.Result {
 		caches.Verdict = check.Fail
 		own = append(own, caches)
 	}
+	if err := r.findings.exit; err != nil {
+		exits := result("exits", "no node exits without an injected cause", "", err.Error())
+		exits.Verdict = check.Fail
+		own = append(own, exits)
+	}
 	if r.findings.wrong != "" {
 		own = append(own, result("run", "the run was completed", "", r.findings.wrong))
 	}

@@ -52,10 +52,12 @@ func (r *run) runLiveness(ctx context.Context, n *findings) error {
 	if err := cmp.Or(r.await(ctx, settleLimit, r.settled), r.updatePlacement(ctx)); err != nil {
 		return fmt.Errorf("the cluster is not healthy before the liveness phase: %w", err)
 	}
+	_, inMemory := r.cluster.(memoryCluster)
 	measured := measureDelays()
 	err := liveness.Run(ctx, r.cluster.(liveness.Cluster), liveness.Config{
 		CP: r.keyspaces[chosen[0]], AP: r.keyspaces[chosen[1]], Seed: r.Load.Seed, Progress: r.progress,
 		Slack: 2 * max(0, r.Load.Timeout-time.Second), OnlyCuts: r.World == "netns", Preset: r.LivenessPreset,
+		InMemory: inMemory, OldNodes: r.Program != "",
 	}, r.rec)
 	if d := measured(); d.tooBusy() != "" {
 		n.delays = d

@@ -32,7 +32,7 @@ const (
 	// operatorLimit is added to runLimit if there is an operator.
 	operatorLimit = 15 * time.Minute
 	// livenessLimit is added to runLimit if there is a liveness phase.
-	livenessLimit = 4 * time.Minute
+	livenessLimit = 30 * time.Minute
 
 	pollInterval  = 100 * time.Millisecond
 	statusTimeout = time.Second
@@ -71,9 +71,7 @@ func (r *run) performSafely(ctx context.Context) findings {
 		if err != nil {
 			n.wrong = err.Error()
 		}
-		if c, checks := r.cluster.(interface{ WrongCache() error }); checks {
-			n.wrongCache = c.WrongCache()
-		}
+		r.findExits(ctx, &n)
 	}()
 	longest := r.Load.Duration + runLimit
 	if len(r.Events) > 0 {
@@ -89,6 +87,28 @@ func (r *run) performSafely(ctx context.Context) findings {
 		return n
 	case <-limit.C:
 		return findings{wrong: fmt.Sprintf("the run did not finish within %v", longest)}
+	}
+}
+
+// memoryCluster is a cluster in this process, which knows why each of its nodes has exited.
+type memoryCluster interface {
+	WrongCache() error
+	UnexpectedExit() error
+}
+
+// findExits looks for a node that has exited without an injected cause. Among processes, it finds only those that
+// are down although all faults were healed.
+func (r *run) findExits(ctx context.Context, n *findings) {
+	switch c := r.cluster.(type) {
+	case memoryCluster:
+		n.wrongCache, n.exit = c.WrongCache(), c.UnexpectedExit()
+	case nemesis.Disks:
+		if ctx.Err() == nil && n.load.OK > 0 && n.faults.Wrong == "" && !n.faults.Stopped {
+			n.exit = clusterstate.TryEach(r.cluster.Nodes(), c.Ended)
+		}
+	}
+	if n.exit != nil {
+		r.progress("a node has exited: %v", n.exit)
 	}
 }
 

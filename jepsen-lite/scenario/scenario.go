@@ -104,6 +104,7 @@ type findings struct {
 	equal      bool
 	wrong      string // why the run proves nothing
 	wrongCache error  // of a node that has ended because of it
+	exit       error  // of a node that has exited without an injected cause
 	delays     delays
 	backups    *check.Result // nil if none were judged
 	mirrors    *check.Result // nil if none were judged

@@ -72,7 +72,7 @@ type Memory struct {
 	ports   *memoryPorts // nil without MemoryConfig.Ports
 	tap     tap.Tap
 
-	wrongCache atomic.Pointer[error]
+	wrongCache, unexpectedExit atomic.Pointer[error]
 	// damaging is held while Damage uses a disk. That may sleep, and virtual time stops while a mutex is awaited.
 	damaging chan struct{}
 
@@ -98,6 +98,7 @@ type running struct {
 	done     chan struct{} // closed when node.Run has returned err
 	err      error
 	admin    *grpc.ClientConn
+	killed   atomic.Bool
 }
 
 // ended reports whether the node has ended.
@@ -223,6 +224,8 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 	if m.certs != nil {
 		cfg.Network.Certs = m.certs.nodeDir(name)
 	}
+	diskErrors := func() uint64 { return faults.trouble.Met() + m.DiskOverflows(name) }
+	before := diskErrors()
 	n, err := node.Open(cfg)
 	if err != nil {
 		return nil, errors.Join(err, endpoint.Close())
@@ -237,8 +240,12 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 	}
 	go func() {
 		defer close(r.done)
-		if r.err = n.Run(life); errors.Is(r.err, engine.ErrWrongCache) {
+		switch r.err = n.Run(life); {
+		case errors.Is(r.err, engine.ErrWrongCache):
 			m.wrongCache.CompareAndSwap(nil, new(fmt.Errorf("%s: %w", name, r.err)))
+		case r.err == nil, life.Err() != nil, r.killed.Load(), diskErrors() > before:
+		case !errors.Is(r.err, store.Denied) && !errors.Is(r.err, store.Corrupt):
+			m.unexpectedExit.CompareAndSwap(nil, new(fmt.Errorf("%s: %w", name, r.err)))
 		}
 	}()
 	return r, nil
@@ -247,6 +254,15 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 // WrongCache returns the error of the first node that has ended because a cache differed from its storage, or nil.
 func (m *Memory) WrongCache() error {
 	if err := m.wrongCache.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// UnexpectedExit returns the error of the first node that has exited although it was not stopped, its disk was
+// intact, and the cluster had not rejected it. It returns nil if there is none.
+func (m *Memory) UnexpectedExit() error {
+	if err := m.unexpectedExit.Load(); err != nil {
 		return *err
 	}
 	return nil
@@ -375,6 +391,7 @@ func (m *Memory) Kill(_ context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+	r.killed.Store(true)
 	r.endpoint.Kill()
 	disk := r.disk.CrashClone(vfs.CrashCloneCfg{})
 	m.markDown(name, r, disk)

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
-	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -48,7 +46,16 @@ func (c *caller) localCall(rng *rand.Rand) {
 	c.read(k, k.anyKey(rng), store.Eventual)
 }
 
-func (k *keyspace) anyKey(rng *rand.Rand) string { return keyOf(rng.Int64N(k.issued.Load() + 1)) }
+// anyKey returns a key without a large value, because steady reads of those would overload a narrow link.
+func (k *keyspace) anyKey(rng *rand.Rand) string {
+	key := keyOf(rng.Int64N(k.issued.Load() + 1))
+	if _, large := k.large.Load(key); large {
+		return keyOf(0)
+	}
+	return key
+}
+
+func (k *keyspace) nextKey() string { return keyOf(k.issued.Add(1) - 1) }
 
 // newSession makes the calls of a new named session. Its reads inherit the dependencies of other sessions.
 func (c *caller) newSession(rng *rand.Rand) {
@@ -61,12 +68,10 @@ func (c *caller) newSession(rng *rand.Rand) {
 	s.write(last, store.WDefault)
 }
 
-// resumeAfter waits for d, and then writes to ap and cp.
-func (c *caller) resumeAfter(d time.Duration) {
-	if sleep.For(c.ctx, d) == nil {
-		c.write(c.ap, store.WLocal)
-		c.write(c.cp, store.WDefault)
-	}
+// resume writes to ap and cp.
+func (c *caller) resume() {
+	c.write(c.ap, store.WLocal)
+	c.write(c.cp, store.WDefault)
 }
 
 // writeAtOnce makes n concurrent writes, and waits for them.
@@ -78,15 +83,27 @@ func (c *caller) writeAtOnce(n int, k *keyspace, w store.W) {
 	writes.Wait()
 }
 
-// write creates a new key, in the way that the conflict policy requires.
+// write creates a new key with a small value.
 func (c *caller) write(k *keyspace, w store.W) {
-	key := keyOf(k.issued.Add(1) - 1)
+	value := []byte("1")
+	if c.exceedMTU && k.issued.Load()%4 == 0 {
+		value = make([]byte, mtu)
+	}
+	c.writeValue(k, k.nextKey(), value, w)
+}
+
+// writeValue creates a key in the way that the conflict policy requires, and reports whether it has succeeded.
+// Counters and sets ignore the value, and so does the history.
+func (c *caller) writeValue(k *keyspace, key string, value []byte, w store.W) bool {
 	call := history.Call{Kind: history.Put, Key: key, Value: "1"}
 	var opts []client.Option
 	if w != store.WDefault {
 		call.W, opts = w.String(), append(opts, client.WithW(w))
 	}
-	c.record(k, call, func(ctx context.Context, ks *client.Keyspace) (history.Answer, error) {
+	return c.record(k, call, func(ctx context.Context, ks *client.Keyspace) (history.Answer, error) {
+		if len(value) > store.MaxValue {
+			return putInParts(ctx, ks, key, value)
+		}
 		var res client.Result
 		var err error
 		switch k.Policy {
@@ -95,11 +112,11 @@ func (c *caller) write(k *keyspace, w store.W) {
 		case store.Set:
 			res, err = ks.Add(ctx, key, call.Value, opts...)
 		case store.Map:
-			res, err = ks.PutField(ctx, key, "field", []byte(call.Value), opts...)
+			res, err = ks.PutField(ctx, key, "field", value, opts...)
 		case store.Siblings:
-			res, err = ks.Put(ctx, key, []byte(call.Value), append(opts, client.Blind())...)
+			res, err = ks.Put(ctx, key, value, append(opts, client.Blind())...)
 		default:
-			res, err = ks.Put(ctx, key, []byte(call.Value), opts...)
+			res, err = ks.Put(ctx, key, value, opts...)
 		}
 		return history.AnswerOf(res.Proof, err), err
 	})
@@ -111,22 +128,24 @@ func (c *caller) read(k *keyspace, key string, level store.Level) {
 		item, err := ks.Get(ctx, key, client.At(level))
 		a := history.AnswerOf(item.Proof, err)
 		if err == nil {
-			a.Found, a.Value = &item.Found, string(item.Value)
+			if a.Found = &item.Found; len(item.Value) > 0 {
+				a.Value = "1"
+			}
 		}
 		return a, err
 	})
 }
 
-// record completes the description of a call, and records it around send.
-func (c *caller) record(k *keyspace, call history.Call, send func(context.Context, *client.Keyspace) (history.Answer, error)) {
+// record completes the description of a call, and records it around send. It reports whether the call has succeeded.
+func (c *caller) record(k *keyspace, call history.Call, send func(context.Context, *client.Keyspace) (history.Answer, error)) bool {
 	if c.ctx.Err() != nil {
-		return
+		return false
 	}
 	timeout := c.timeout
 	if k == c.cp && call.Kind == history.Put || call.W == "majority" || call.Level == "strong" || call.Level == "quorum" {
 		timeout = max(timeout, majorityTrips*c.longestTrip)
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, timeout)
+	ctx, cancel := context.WithTimeout(c.ctx, timeout+c.allowed())
 	defer cancel()
 	call.Process, call.Region, call.Node, call.Keyspace, call.Mode = c.id, c.region, c.at, k.Name, k.Mode.String()
 	if c.session != nil {
@@ -135,9 +154,15 @@ func (c *caller) record(k *keyspace, call history.Call, send func(context.Contex
 		call.Client = fmt.Sprint("c", c.id)
 	}
 	id := c.rec.Invoke(call)
+	c.unfinished.Store(id, true)
+	defer c.unfinished.Delete(id)
 	a, err := send(ctx, c.client.Keyspace(k.Name))
 	if a.Group = (store.GroupID{Keyspace: k.ID, Shard: k.Shard(call.Key)}).String(); err != nil {
 		a.Message = err.Error()
 	}
 	c.rec.Complete(id, a)
+	if err == nil && call.Kind == history.Put {
+		k.acknowledged.Store(call.Key, true)
+	}
+	return err == nil
 }

@@ -27,6 +27,8 @@ const (
 	majorityTrips = 20
 	// ownTrip is the longest mean round trip that a cluster's own links have by default.
 	ownTrip = 40 * ms
+	// maxStretch leaves enough calls for a verdict.
+	maxStretch = 12
 )
 
 // load is the state that all callers and observers share.
@@ -39,12 +41,25 @@ type load struct {
 	timeout     time.Duration
 	longestTrip time.Duration // between two regions
 	callers     atomic.Int64
+	// extra is the time.Duration that slow faults currently add to the timeout.
+	extra atomic.Int64
+	// stretch divides the rates of calls, so that they fit narrow links, and a long phase has no more calls than others.
+	stretch float64
+	// exceedMTU makes every fourth write too large for a packet, so that a wrong MTU hits all groups.
+	exceedMTU bool
+
+	observers  sync.Map // the set of each *observer that runs
+	unfinished sync.Map // the IDs of the calls in progress
 }
+
+func (l *load) allowed() time.Duration { return time.Duration(l.extra.Load()) }
 
 // keyspace hands out the keys of a keyspace. Each key is written once, so a key identifies its write.
 type keyspace struct {
 	shard.Keyspace
-	issued atomic.Int64
+	issued       atomic.Int64
+	large        sync.Map // the keys of the backlog
+	acknowledged sync.Map // keys
 }
 
 // keyOf returns the key with a number. Keys sort by their numbers.
@@ -53,6 +68,8 @@ func keyOf(n int64) string { return fmt.Sprintf("%s%06d", keyPrefix, n) }
 func newLoad(ctx context.Context, cfg Config, p *plan, rec *history.Recorder) *load {
 	l := &load{rec: rec, cp: &keyspace{Keyspace: cfg.CP}, ap: &keyspace{Keyspace: cfg.AP}, timeout: callTimeout + cfg.Slack}
 	l.longestTrip = slices.Max(p.trips[:]) + ownTrip
+	l.stretch = min(1+float64(allowanceFor(p.faults, p.backlog.bytes()).grace)/float64(2*grace), maxStretch)
+	l.exceedMTU = slices.ContainsFunc(p.faults, func(f fault) bool { return f.rule.MTU > 0 })
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	return l
 }
@@ -71,6 +88,7 @@ type application struct {
 	links  link.Rules
 	config client.Config
 	idle   *caller // calls only before and after a change of the network
+	bulk   *caller // writes the backlog
 }
 
 // open returns a caller with a new client, which is closed when ctx is canceled. If at is not empty, the client
@@ -104,7 +122,7 @@ func (a *application) startCallers(rng *rand.Rand, p *plan) error {
 			return err
 		}
 	}
-	writer = pick(rng, writer, mixed)
+	writer, a.bulk = pick(rng, writer, mixed), pick(rng, mixed, mixed, pinned)
 	a.repeat(rng, p.rates[p.region[a.region]], func(*rand.Rand) { writer.write(a.ap, store.WLocal) })
 	if p.localOnly {
 		a.repeat(rng, 1, pinned.localCall)
@@ -126,7 +144,7 @@ func (l *load) repeat(rng *rand.Rand, rate float64, call func(*rand.Rand)) {
 	}
 	rng = split(rng)
 	l.running.Go(func() {
-		for sleep.For(l.ctx, time.Duration((0.5+rng.Float64())/rate*float64(time.Second))) == nil {
+		for sleep.For(l.ctx, time.Duration((0.5+rng.Float64())/rate*l.stretch*float64(time.Second))) == nil {
 			own := split(rng)
 			l.running.Go(func() { call(own) })
 		}

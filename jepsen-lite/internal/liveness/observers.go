@@ -31,7 +31,16 @@ type observer struct {
 
 func (l *load) newObserver(k *keyspace, by history.Observer, at string) *observer {
 	l.rec.Sighting(history.Sighting{By: by, At: at, Keyspace: k.Name})
-	return &observer{rec: l.rec, keyspace: k, by: by, at: at, seen: map[string]bool{}}
+	o := &observer{rec: l.rec, keyspace: k, by: by, at: at, seen: map[string]bool{}}
+	l.observers.Store(o, true)
+	return o
+}
+
+// lacks reports whether the observer has yet to show a key.
+func (o *observer) lacks(key string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return !o.seen[key] && (o.by != history.ByReplica || slices.Contains(o.keyspace.Members(o.keyspace.Shard(key)), o.at))
 }
 
 // saw records those of the keys that are new to the observer.
@@ -68,6 +77,7 @@ func (l *load) observeReplicas(cluster Cluster, node string) (stop func()) {
 	for _, k := range []*keyspace{l.cp, l.ap} {
 		o := l.newObserver(k, history.ByReplica, node)
 		polls.Go(func() {
+			defer l.observers.Delete(o)
 			o.poll(ctx, func(missing []string) []string { return scanReplicas(ctx, cluster, node, k, missing) })
 		})
 	}

@@ -29,6 +29,8 @@ import (
 // Cluster is a cluster whose clients can be in different places.
 type Cluster interface {
 	nemesis.Cluster
+	// SlowDisk delays every sync of a node; 0 heals.
+	SlowDisk(ctx context.Context, name string, delay time.Duration) error
 	// KV returns the data API of a node. No fault applies to it.
 	KV(name string) (kvpb.KVClient, error)
 	// OutsideUnder returns the configuration of a client whose links follow the rules.
@@ -44,6 +46,10 @@ type Config struct {
 	Slack time.Duration
 	// OnlyCuts is set if the cluster can only drop traffic, and neither delay it nor reset connections.
 	OnlyCuts bool
+	// InMemory is set if the cluster takes link rules that the admin API cannot express.
+	InMemory bool
+	// OldNodes is set if nodes may run a release without the guarantees for slow hardware.
+	OldNodes bool
 	// Preset names a fixed plan, such as region-lost. If it is empty, the seed draws one.
 	Preset   string
 	Progress func(format string, args ...any)
@@ -73,6 +79,7 @@ type phase struct {
 
 	faults       []fault // in force
 	down         []string
+	refill       int               // bytes of the backlog that a restarted replica needs before it serves
 	stopObserver map[string]func() // by node
 }
 
@@ -82,6 +89,13 @@ func Run(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder
 	rng := rand.New(rand.NewPCG(uint64(cfg.Seed), 0x6c697665))
 	p := &phase{Config: cfg, cluster: cluster, rec: rec, rng: rng, virtual: inVirtualTime(), stopObserver: map[string]func(){}}
 	p.plan = drawPlan(rng, cluster.Nodes(), cfg.OnlyCuts)
+	if !cfg.OnlyCuts && !cfg.OldNodes && rng.IntN(2) == 0 {
+		maxTransfer := maxRealTransfer
+		if p.virtual {
+			maxTransfer = maxVirtualTransfer
+		}
+		p.plan.drawSlowness(rng, cfg.InMemory, maxTransfer)
+	}
 	if cfg.Slack > 0 {
 		p.plan.trips = [3]time.Duration{}
 	}
@@ -118,20 +132,48 @@ func (p *phase) run(ctx context.Context) error {
 	if err := p.writeLast(ctx); err != nil {
 		return err
 	}
-	if err := p.hold(ctx, p.plan.faults, nil, 2*p.grace()); err != nil {
+	if err := p.hold(ctx, p.begin(false), nil, p.addBacklog); err != nil {
 		return err
 	}
 	var permanent []fault
 	var crash []string
-	for _, f := range p.plan.faults {
+	for _, f := range append(p.begin(true), p.faults...) {
 		if crash = append(crash, without(f.crash, crash)...); f.permanent {
 			permanent = append(permanent, f)
 		}
 	}
-	return p.hold(ctx, permanent, crash, 3*p.grace())
+	return p.hold(ctx, permanent, crash, func() {
+		if sleep.For(ctx, grace+p.Slack) == nil {
+			p.load.awaitCatchUp(allowanceFor(permanent, p.plan.backlog.bytes()).grace)
+		}
+	})
 }
 
-func (p *phase) grace() time.Duration { return grace + p.Slack }
+// begin returns the early or the late faults of the plan, as they are if they begin now.
+func (p *phase) begin(late bool) (faults []fault) {
+	for _, f := range p.plan.faults {
+		if !f.rule.Forgotten.IsZero() {
+			f.rule.Forgotten = time.Now()
+		}
+		if f.late == late {
+			faults = append(faults, f)
+		}
+	}
+	return faults
+}
+
+// addBacklog makes the large writes of the plan, if it has any.
+func (p *phase) addBacklog() {
+	p.apps[p.plan.backlog.region].bulk.writeBacklog(p.plan.backlog)
+	if p.AP.Durability == store.Memory && p.plan.backlog.mode == store.AP {
+		p.refill = p.plan.backlog.bytes()
+	}
+}
+
+// grace returns the grace period of calls after a change to these faults.
+func (p *phase) grace(faults []fault) time.Duration {
+	return grace + p.Slack + allowanceFor(faults, p.refill).grace
+}
 
 // startLoad sets the distances, and starts the applications and the observers.
 func (p *phase) startLoad(ctx context.Context) error {
@@ -141,7 +183,9 @@ func (p *phase) startLoad(ctx context.Context) error {
 		if a.config, err = p.cluster.OutsideUnder(&a.links); err != nil {
 			return err
 		}
-		a.config.Timeout = p.load.timeout
+		if p.Slack > 0 { // only the default timeout grows on a slow link
+			a.config.Timeout = p.load.timeout
+		}
 		p.apps = append(p.apps, a)
 	}
 	if err := p.change(ctx, time.Now(), nil, nil); err != nil {
@@ -167,27 +211,37 @@ func (p *phase) writeLast(ctx context.Context) error {
 	return sleep.For(ctx, p.plan.lastWriteAge)
 }
 
-// hold changes the faults and waits for d. The idle clients call after the grace period, and know nothing of the change.
-func (p *phase) hold(ctx context.Context, faults []fault, crash []string, d time.Duration) error {
+// hold changes the faults, waits for the grace period, and calls work. The idle clients, which know nothing of the
+// change, call at the same time.
+func (p *phase) hold(ctx context.Context, faults []fault, crash []string, work func()) error {
 	if err := p.change(ctx, time.Now(), faults, crash); err != nil {
+		return err
+	}
+	if err := sleep.For(ctx, p.grace(faults)); err != nil {
 		return err
 	}
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	for _, a := range p.apps {
-		calls.Go(func() { a.idle.resumeAfter(p.grace()) })
+		calls.Go(a.idle.resume)
 	}
-	return sleep.For(ctx, d)
+	work()
+	return sleep.For(ctx, grace+p.Slack)
 }
 
 // change replaces the faults in force, crashes and restarts some nodes, and records the new state.
 func (p *phase) change(ctx context.Context, began time.Time, faults []fault, crash []string) error {
+	slow := allowanceFor(faults, p.plan.backlog.bytes())
+	p.load.extra.Store(int64(slow.call))
 	n := history.Network{
-		Since: p.rec.TimeOf(began), Nodes: p.plan.nodes, Grace: p.grace(), Convergence: convergence + p.Slack, Virtual: p.virtual,
-		Keyspaces: []history.Placement{placementOf(p.CP), placementOf(p.AP)},
+		Since: p.rec.TimeOf(began), Nodes: p.plan.nodes, Grace: p.grace(faults), Convergence: convergence + p.Slack + slow.grace,
+		Keyspaces: []history.Placement{placementOf(p.CP), placementOf(p.AP)}, Virtual: p.virtual,
 	}
 	for _, f := range faults {
 		n.Cut, n.Down = append(n.Cut, f.cut...), append(n.Down, without(f.down, n.Down)...)
+		if f.rule.MTU > 0 {
+			n.Stalling = append(n.Stalling, f.links...)
+		}
 	}
 	p.announce(faults, p.faults, history.Begin)
 	for _, node := range without(slices.Concat(n.Down, without(crash, n.Down)), p.down) {
@@ -205,6 +259,9 @@ func (p *phase) change(ctx context.Context, began time.Time, faults []fault, cra
 		return err
 	}
 	if err := p.setLinks(ctx, faults); err != nil { // a new process has no rules yet
+		return err
+	}
+	if err := p.setDisks(ctx, faults, without(p.plan.nodes, n.Down)); err != nil {
 		return err
 	}
 	p.announce(p.faults, faults, history.End)
@@ -253,6 +310,25 @@ func (p *phase) setLinks(ctx context.Context, faults []fault) error {
 			return err
 		}
 	}
+}
+
+// setDisks sets the sync time of those running nodes whose disks the plan slows.
+func (p *phase) setDisks(ctx context.Context, faults []fault, running []string) error {
+	for _, f := range p.plan.faults {
+		for _, node := range running {
+			delay, slowed := f.syncs[node]
+			if !slowed {
+				continue
+			}
+			if !slices.ContainsFunc(faults, f.equal) {
+				delay = 0
+			}
+			if err := p.cluster.SlowDisk(ctx, node, delay); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // restart starts a node, and waits until it responds. A node that is cut off may never become ready.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/store"
 )
 
 // regions names the places of the applications. No node can have such a name.
@@ -15,11 +16,12 @@ var regions = []string{"region A", "region B", "region C"}
 
 // plan is everything that a seed decides before the phase begins.
 type plan struct {
-	nodes  []string
-	region map[string]int   // of each node and each application
-	trips  [3]time.Duration // round trips between the regions A and B, A and C, B and C
-	rates  [3]float64       // writes with w=local per second, by region
-	faults []fault
+	nodes   []string
+	region  map[string]int   // of each node and each application
+	trips   [3]time.Duration // round trips between the regions A and B, A and C, B and C
+	rates   [3]float64       // writes with w=local per second, by region
+	faults  []fault
+	backlog backlog
 
 	majorityRate float64 // writes with w=majority per second, in each region
 	sessionRate  float64 // new sessions per second, in each region
@@ -39,7 +41,7 @@ func newPlan(nodes []string) *plan {
 	return p
 }
 
-// fault cuts links or kills nodes.
+// fault cuts links, kills nodes or slows something down.
 type fault struct {
 	name, detail string
 	cut          [][2]string // from one node or application to another
@@ -47,6 +49,9 @@ type fault struct {
 	down         []string    // nodes that are down while the fault lasts
 	crash        []string    // nodes that crash and restart when the temporary faults heal
 	permanent    bool
+	late         bool   // begins when the temporary faults heal
+	node         string // around which it was drawn
+	slowness
 }
 
 func (f fault) equal(g fault) bool { return f.name == g.name && f.detail == g.detail }
@@ -70,7 +75,9 @@ func drawPlan(rng *rand.Rand, nodes []string, onlyCuts bool) *plan {
 			[3]time.Duration{20 * ms, 80 * ms, 150 * ms}, [3]time.Duration{10 * ms, 60 * ms, 70 * ms})
 	}
 	for i := range 1 + rng.IntN(3) {
-		f := pick(rng, p.faultsAround(rng, pick(rng, nodes...))...)
+		node := pick(rng, nodes...)
+		f := pick(rng, p.faultsAround(rng, node)...)
+		f.node = node
 		f.permanent = i == 1 || i > 1 && rng.IntN(2) == 0
 		if f.action = link.Hole; !onlyCuts && rng.IntN(4) == 0 {
 			f.action = link.Reset
@@ -88,15 +95,22 @@ func drawPlan(rng *rand.Rand, nodes []string, onlyCuts bool) *plan {
 var presets = map[string]struct {
 	fault                string
 	permanent, localOnly bool
+	largeValue           store.Mode
 }{
 	"region-returns":    {fault: "region-cut", localOnly: true},
 	"region-crashes":    {fault: "region-crash", localOnly: true},
 	"region-lost":       {fault: "region-cut", permanent: true},
 	"region-lost-local": {fault: "region-cut", permanent: true, localOnly: true},
 	"node-isolated":     {fault: "isolate", permanent: true},
+	"narrow-cp":         {fault: "narrow", permanent: true, localOnly: true, largeValue: store.CP},
+	"narrow-ap":         {fault: "narrow", permanent: true, localOnly: true, largeValue: store.AP},
+	"narrow-clients":    {fault: "narrow-clients", permanent: true, localOnly: true, largeValue: store.CP},
 }
 
-// presetPlan returns the plan of a preset. Its fault hits the last node, which is alone in region C.
+// presetRate, in bytes per second, makes the largest value take longer than any limit on silence.
+const presetRate = 125_000
+
+// presetPlan returns the plan of a preset. Its fault hits the clients or the last node, which is alone in region C.
 func presetPlan(rng *rand.Rand, nodes []string, name string) (*plan, error) {
 	preset, ok := presets[name]
 	if !ok {
@@ -109,7 +123,10 @@ func presetPlan(rng *rand.Rand, nodes []string, name string) (*plan, error) {
 	}
 	last := nodes[len(nodes)-1]
 	p.region[last], p.lastWriter, p.majorityRate, p.sessionRate = 2, 2, 3, 6
-	faults := p.faultsAround(rng, last)
+	if preset.largeValue != 0 {
+		p.backlog = backlog{mode: preset.largeValue, count: 1, size: store.MaxValue}
+	}
+	faults := append(p.faultsAround(rng, last), p.narrow([]string{last}, presetRate, false), p.narrow(regions, presetRate, false))
 	f := faults[slices.IndexFunc(faults, func(f fault) bool { return f.name == preset.fault })]
 	f.action, f.permanent = link.Hole, preset.permanent
 	p.faults = []fault{f}
@@ -175,6 +192,10 @@ func (p *plan) rules(from, to []string, faults []fault) (rules []link.Rule) {
 				if slices.Contains(f.cut, [2]string{a, b}) {
 					rule.Action = max(rule.Action, f.action)
 				}
+				if slices.Contains(f.links, [2]string{a, b}) {
+					f.rule.From, f.rule.To = rule.From, rule.To
+					rules = append(rules, f.rule)
+				}
 			}
 			if rule.Delay > 0 || rule.Action != link.Pass {
 				rules = append(rules, rule)
@@ -196,6 +217,9 @@ func (p *plan) String() string {
 	var parts []string
 	for i, name := range regions {
 		parts = append(parts, fmt.Sprintf("%s %v writes %v/s", name, without(p.within(i), regions), p.rates[i]))
+	}
+	if b := p.backlog; b.count > 0 {
+		parts = append(parts, fmt.Sprintf("%s adds %d × %d KiB to %s", regions[b.region], b.count, b.size>>10, b.mode))
 	}
 	if p.localOnly {
 		parts = append(parts, "only local calls")

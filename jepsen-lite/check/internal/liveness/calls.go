@@ -19,7 +19,7 @@ func origin(op *history.Op) string { return cmp.Or(op.Node, op.Region) }
 // ineffectiveCut looks for a call that was served over a link that the history says was cut.
 func (c *checker) ineffectiveCut() *verdict.Violation {
 	for _, op := range c.calls {
-		if p, _ := c.steady(op); p != nil && op.OK() && !p.linked(origin(op), op.ServedBy) {
+		if p, _ := c.steady(op); p != nil && op.OK() && !p.mayReach(origin(op), op.ServedBy) {
 			return verdict.Violationf([]*history.Op{op}, "a fault had no effect: %s was served by %s", describeCall(op), show.Text(op.ServedBy))
 		}
 	}
@@ -115,7 +115,7 @@ func (c *checker) mayKnow(op, w *history.Op) bool {
 	for i, p := range c.periods {
 		over := i+1 < len(c.periods) && c.periods[i+1].T < w.Start
 		if !over && p.T <= op.Start {
-			informed = p.connected(informed, slices.Concat(p.Nodes, c.regions))
+			informed = connected(informed, slices.Concat(p.Nodes, c.regions), p.mayReach)
 		}
 	}
 	return w.Begin < op.Begin && slices.Contains(informed, op.Region)

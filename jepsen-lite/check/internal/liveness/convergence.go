@@ -48,7 +48,7 @@ func (c *checker) checkWrite(p *period, g *group, w *history.Op) *verdict.Violat
 // checkSighting returns a violation if an observer has shown a write more than the grace period after it became
 // available. In real time the limit is the sum of both grace periods.
 func (c *checker) checkSighting(p *period, o observer, w *history.Op, available, seen time.Duration) *verdict.Violation {
-	if available+p.Convergence >= p.end || seen < p.T {
+	if available >= p.end || min(seen, available+p.Convergence) >= p.end || seen < p.T {
 		return nil
 	}
 	took := min(seen, p.end) - available
@@ -71,7 +71,7 @@ func (c *checker) availableTo(p *period, g *group, node string, w *history.Op) t
 	if g.cp && p.reachesLeader(node, g) {
 		since = w.Stop
 	} else if !g.cp && slices.Contains(g.serving, node) {
-		for _, other := range p.connected([]string{node}, g.serving) {
+		for _, other := range connected([]string{node}, g.serving, p.linked) {
 			since = min(since, c.heldAt(p, other, w))
 		}
 	}

@@ -69,6 +69,16 @@ func TestCallsThatNeedAMajority(t *testing.T) {
 	})
 }
 
+func TestStallingLinksObligeOnlyTheOtherNodes(t *testing.T) {
+	const stalling = "0 network stalling=n1|n2,n3"
+	checkPairs(t, "had reached a connected majority", map[string]string{
+		"the others are a majority": stalling + " {/down=n2}; 6 put mode=cp in=A",
+		"a call at the node":        stalling + "; 6 put in=A w=majority node={n2/n1}",
+		"the node may lead":         stalling + " {/cut=A|n1}; 6 put mode=cp in=A",
+		"a small call may pass":     stalling + "; 6 get in=A node=n1 by=n2 {; 7 put mode=cp in=A/}",
+	})
+}
+
 func TestRejectedSessions(t *testing.T) {
 	const (
 		// Only n2 gets this write before the partition, and it is down afterwards.

@@ -130,7 +130,9 @@ func (p *period) findMajorities(g *group) {
 		}
 	}
 	if g.cp {
-		g.leaders = filter(g.running, func(node string) bool { return len(p.linkedTo(node, g.running)) >= size })
+		g.leaders = filter(g.running, func(node string) bool {
+			return len(filter(g.running, func(other string) bool { return p.mayReach(node, other) })) >= size
+		})
 	}
 }
 
@@ -138,6 +140,11 @@ func (p *period) up(name string) bool { return !slices.Contains(p.Down, name) }
 
 // linked reports whether two nodes or regions reach each other, in both directions.
 func (p *period) linked(a, b string) bool {
+	return p.mayReach(a, b) && !slices.Contains(p.Stalling, [2]string{a, b}) && !slices.Contains(p.Stalling, [2]string{b, a})
+}
+
+// mayReach is linked, but includes stalling links. They oblige the cluster to nothing, and yet may carry messages.
+func (p *period) mayReach(a, b string) bool {
 	return p.up(a) && p.up(b) && !p.cut[[2]string{a, b}] && !p.cut[[2]string{b, a}]
 }
 
@@ -155,11 +162,11 @@ func (p *period) allLinked(nodes []string) bool {
 }
 
 // connected returns start, and those of others that a path through others connects with it.
-func (p *period) connected(start, others []string) []string {
+func connected(start, others []string, linked func(a, b string) bool) []string {
 	found := slices.Clone(start)
 	for i := 0; i < len(found); i++ {
 		for _, next := range others {
-			if p.linked(found[i], next) && !slices.Contains(found, next) {
+			if linked(found[i], next) && !slices.Contains(found, next) {
 				found = append(found, next)
 			}
 		}

@@ -75,20 +75,24 @@ func parse(t *testing.T, script string) *history.History {
 	return h
 }
 
-func network(at time.Duration, f map[string]string) object {
-	var cut [][2]string
-	from, to, _ := strings.Cut(strings.Replace(f["cut"], "|", ">", 1), ">")
+func links(spec string) (cut [][2]string) {
+	from, to, _ := strings.Cut(strings.Replace(spec, "|", ">", 1), ">")
 	for _, a := range list(from) {
 		for _, b := range list(to) {
-			if cut = append(cut, [2]string{a, b}); strings.Contains(f["cut"], "|") {
+			if cut = append(cut, [2]string{a, b}); strings.Contains(spec, "|") {
 				cut = append(cut, [2]string{b, a})
 			}
 		}
 	}
+	return cut
+}
+
+func network(at time.Duration, f map[string]string) object {
 	groups, _ := strconv.Atoi(cmp.Or(f["groups"], "2"))
 	members := slices.Repeat([][]string{list(f["members"])}, groups)
 	return object{
-		"since_ns": at, "nodes": list("n1,n2,n3"), "down": list(f["down"]), "started": list(f["started"]), "cut": cut,
+		"since_ns": at, "nodes": list("n1,n2,n3"), "down": list(f["down"]), "started": list(f["started"]),
+		"cut": links(f["cut"]), "stalling": links(f["stalling"]),
 		"grace_ns": 5 * time.Second, "convergence_ns": 7 * time.Second, "virtual": f["time"] != "real",
 		"keyspaces": []object{
 			{"keyspace": "cp", "mode": "cp", "members": members},

@@ -1,0 +1,53 @@
+package liveness
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+func TestSeedsDrawTheSlowFaultsThatTheClusterSupports(t *testing.T) {
+	for inMemory, want := range map[bool][]string{
+		true:  {"firewall", "mtu", "narrow", "narrow-clients", "slow-disk", "uplink"},
+		false: {"narrow", "narrow-clients", "slow-disk"},
+	} {
+		var drawn []string
+		for seed := range uint64(200) {
+			rng := rand.New(rand.NewPCG(seed, 0))
+			p := drawPlan(rng, fiveNodes[:1+seed%5], false)
+			p.drawSlowness(rng, inMemory, maxRealTransfer)
+			for _, f := range p.faults {
+				if f.links != nil || f.syncs != nil {
+					drawn = append(drawn, f.name)
+				}
+				if d := f.transferTime(p.backlog.bytes()); d > maxRealTransfer {
+					t.Errorf("the backlog of seed %d takes %v", seed, d)
+				}
+			}
+		}
+		slices.Sort(drawn)
+		if drawn = slices.Compact(drawn); !slices.Equal(drawn, want) {
+			t.Errorf("drew %v, want %v", drawn, want)
+		}
+	}
+}
+
+func TestAllowanceFollowsTheManual(t *testing.T) {
+	const s = time.Second
+	p := newPlan(fiveNodes)
+	uplink, disks := p.narrow(fiveNodes, 100_000, true), slowDisks(fiveNodes, 200*ms)
+	for name, tt := range map[string]struct {
+		faults []fault
+		want   allowance
+	}{
+		"a cut":                    {[]fault{oneWay(regions, fiveNodes)}, allowance{}},
+		"a firewall between nodes": {[]fault{forgetful(fiveNodes, fiveNodes)}, allowance{}},
+		"a wrong MTU":              {[]fault{p.wrongMTU("n1")}, allowance{10 * s, 10 * s}},
+		"an uplink and slow disks": {[]fault{uplink, disks}, allowance{106 * s, 103 * s}},
+	} {
+		if got := allowanceFor(tt.faults, 1_000_000-ordinaryBytes); got != tt.want {
+			t.Errorf("%s: got %v, want %v", name, got, tt.want)
+		}
+	}
+}
