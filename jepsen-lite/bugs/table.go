@@ -176,6 +176,9 @@ var Table = []Row{
 	livenessRow("AskSeedsInTurn", Plan{Workload: "causal", Liveness: "region-lost-local", Nodes: 7}),
 	// The crash must lose a write that a watch has returned.
 	livenessRow("WatchWaitsForLostWrites", Plan{Workload: "causal", Liveness: "region-crashes", Unsynced: true}),
+	livenessRow("TimeWholeAppends", Plan{Workload: "causal", Liveness: "narrow-cp", Nodes: 3, Groups: 1}),
+	livenessRow("TimeWholeFrames", Plan{Workload: "causal", Liveness: "narrow-ap", Nodes: 3, Groups: 1}),
+	livenessRow("TimeWholeChanges", Plan{Workload: "causal", Liveness: "narrow-clients", Nodes: 3, Groups: 1}),
 }
 
 // livenessRow returns the row of a bug that only the liveness phase reveals. The load before the phase is short.

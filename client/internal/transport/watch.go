@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -56,7 +57,7 @@ func (s *stream) checkSilence() {
 	switch {
 	case s.since.IsZero():
 		return
-	case s.Conn.Transfers.Delays(s.since):
+	case s.Conn.Transfers.Delays(s.since) && !mutant.TimeWholeChanges:
 		s.Conn.pool.WatchDelayed.All()
 	case time.Since(s.since) >= WatchSilence:
 		s.Close()

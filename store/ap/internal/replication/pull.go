@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/stall"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -163,7 +164,7 @@ func (p *puller) watch() error {
 		if wait = heartbeat; p.applying.Load() {
 			continue
 		}
-		if !p.transfers.Active() {
+		if mutant.TimeWholeFrames || !p.transfers.Active() {
 			return ErrSilent
 		}
 		if p.transfers.Idle(began) < heartbeat {

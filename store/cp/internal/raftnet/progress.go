@@ -8,6 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/sys/stall"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 )
 
 // A request may take any time as long as it makes progress. Its sender cannot see that, because socket buffers and
@@ -207,7 +208,7 @@ func (r *requestReader) due() (due report, delay time.Duration) {
 	}
 	if time.Since(r.since) >= reportPeriod {
 		switch age := (r.periods + 1) * reportPeriod; {
-		case r.arrived && r.periods > 0:
+		case r.arrived && r.periods > 0 && !mutant.TimeWholeAppends:
 			due, delay = arriving, max(age, queueDelay)
 		case r.open > r.starved:
 			due, delay = processing, age
