@@ -68,7 +68,7 @@ func keyOf(n int64) string { return fmt.Sprintf("%s%06d", keyPrefix, n) }
 func newLoad(ctx context.Context, cfg Config, p *plan, rec *history.Recorder) *load {
 	l := &load{rec: rec, cp: &keyspace{Keyspace: cfg.CP}, ap: &keyspace{Keyspace: cfg.AP}, timeout: callTimeout + cfg.Slack}
 	l.longestTrip = slices.Max(p.trips[:]) + ownTrip
-	l.stretch = min(1+float64(allowanceFor(p.faults, p.backlog.bytes()).grace)/float64(2*grace), maxStretch)
+	l.stretch = min(1+float64(allowance(p.faults, p.backlog.bytes()))/float64(2*grace), maxStretch)
 	l.exceedMTU = slices.ContainsFunc(p.faults, func(f fault) bool { return f.rule.MTU > 0 })
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	return l

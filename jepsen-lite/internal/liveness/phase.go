@@ -144,7 +144,7 @@ func (p *phase) run(ctx context.Context) error {
 	}
 	return p.hold(ctx, permanent, crash, func() {
 		if sleep.For(ctx, grace+p.Slack) == nil {
-			p.load.awaitCatchUp(allowanceFor(permanent, p.plan.backlog.bytes()).grace)
+			p.load.awaitCatchUp(allowance(permanent, p.plan.backlog.bytes()))
 		}
 	})
 }
@@ -172,7 +172,7 @@ func (p *phase) addBacklog() {
 
 // grace returns the grace period of calls after a change to these faults.
 func (p *phase) grace(faults []fault) time.Duration {
-	return grace + p.Slack + allowanceFor(faults, p.refill).grace
+	return grace + p.Slack + allowance(faults, p.refill)
 }
 
 // startLoad sets the distances, and starts the applications and the observers.
@@ -231,10 +231,10 @@ func (p *phase) hold(ctx context.Context, faults []fault, crash []string, work f
 
 // change replaces the faults in force, crashes and restarts some nodes, and records the new state.
 func (p *phase) change(ctx context.Context, began time.Time, faults []fault, crash []string) error {
-	slow := allowanceFor(faults, p.plan.backlog.bytes())
-	p.load.extra.Store(int64(slow.call))
+	slow := allowance(faults, p.plan.backlog.bytes())
+	p.load.extra.Store(int64(slow))
 	n := history.Network{
-		Since: p.rec.TimeOf(began), Nodes: p.plan.nodes, Grace: p.grace(faults), Convergence: convergence + p.Slack + slow.grace,
+		Since: p.rec.TimeOf(began), Nodes: p.plan.nodes, Grace: p.grace(faults), Convergence: convergence + p.Slack + slow,
 		Keyspaces: []history.Placement{placementOf(p.CP), placementOf(p.AP)}, Virtual: p.virtual,
 	}
 	for _, f := range faults {

@@ -13,8 +13,9 @@ import (
 
 // The terms of the formula for slow hardware in docs/concepts.md.
 const (
-	syncsPerGrace, syncsPerCall = 30, 15
-	transferFactor              = 2
+	// allowedSyncs covers a change of the leader and a write, where each sync may wait for another one.
+	allowedSyncs   = 30
+	transferFactor = 2
 	// stallTime is what it takes to find stalled connections and to work around them.
 	stallTime = 10 * time.Second
 )
@@ -50,11 +51,9 @@ type backlog struct {
 
 func (b backlog) bytes() int { return b.count * b.size }
 
-// allowance is the time that slow faults add to the grace periods and to the timeout of calls.
-type allowance struct{ grace, call time.Duration }
-
-// allowanceFor returns the allowance while so many bytes of large values are on their way.
-func allowanceFor(faults []fault, bytes int) allowance {
+// allowance returns the time that slow faults add to grace periods and timeouts while so many bytes of large values
+// are on their way.
+func allowance(faults []fault, bytes int) time.Duration {
 	var transfer, sync, stall time.Duration
 	for _, f := range faults {
 		transfer += transferFactor * f.transferTime(bytes+ordinaryBytes)
@@ -65,7 +64,7 @@ func allowanceFor(faults []fault, bytes int) allowance {
 			stall = stallTime
 		}
 	}
-	return allowance{grace: transfer + stall + syncsPerGrace*sync, call: transfer + stall + syncsPerCall*sync}
+	return transfer + stall + allowedSyncs*sync
 }
 
 func (s slowness) transferTime(bytes int) time.Duration {

@@ -39,14 +39,14 @@ func TestAllowanceFollowsTheManual(t *testing.T) {
 	uplink, disks := p.narrow(fiveNodes, 100_000, true), slowDisks(fiveNodes, 200*ms)
 	for name, tt := range map[string]struct {
 		faults []fault
-		want   allowance
+		want   time.Duration
 	}{
-		"a cut":                    {[]fault{oneWay(regions, fiveNodes)}, allowance{}},
-		"a firewall between nodes": {[]fault{forgetful(fiveNodes, fiveNodes)}, allowance{}},
-		"a wrong MTU":              {[]fault{p.wrongMTU("n1")}, allowance{10 * s, 10 * s}},
-		"an uplink and slow disks": {[]fault{uplink, disks}, allowance{106 * s, 103 * s}},
+		"a cut":                    {[]fault{oneWay(regions, fiveNodes)}, 0},
+		"a firewall between nodes": {[]fault{forgetful(fiveNodes, fiveNodes)}, 0},
+		"a wrong MTU":              {[]fault{p.wrongMTU("n1")}, 10 * s},
+		"an uplink and slow disks": {[]fault{uplink, disks}, 106 * s},
 	} {
-		if got := allowanceFor(tt.faults, 1_000_000-ordinaryBytes); got != tt.want {
+		if got := allowance(tt.faults, 1_000_000-ordinaryBytes); got != tt.want {
 			t.Errorf("%s: got %v, want %v", name, got, tt.want)
 		}
 	}

@@ -40,7 +40,7 @@ func (c *checker) checkCalls() *verdict.Violation {
 			continue
 		}
 		reason := owed(p, g, op)
-		if reason == "" || c.sessionExcuses(p, g, op) || c.restoreExcuses(op) {
+		if reason == "" || c.sessionExcuses(p, g, op) || c.restoreExcuses(op) || stallExcuses(p, g, op) {
 			continue
 		}
 		if c.owedCalls++; record.Served(op) {
@@ -70,6 +70,13 @@ func owed(p *period, g *group, op *history.Op) string {
 		return "the replicas on " + show.Text(strings.Join(p.linkedTo(from, g.serving), ","))
 	}
 	return ""
+}
+
+// stallExcuses reports whether an ap write was applied by a node that reaches a majority only over stalling links.
+// Neither the node nor the client could know that before, and no other node may apply the write again.
+func stallExcuses(p *period, g *group, op *history.Op) bool {
+	half, node := len(g.members)/2, op.ServedBy
+	return op.Code == store.NotReplicated && len(p.linkedTo(node, g.voting)) <= half && len(p.mayReachOf(node, g.voting)) > half
 }
 
 // restoreExcuses reports whether a call is the first cp write that a node has sent to a restored group, and has failed

@@ -74,6 +74,8 @@ func TestStallingLinksObligeOnlyTheOtherNodes(t *testing.T) {
 	checkPairs(t, "had reached a connected majority", map[string]string{
 		"the others are a majority": stalling + " {/down=n2}; 6 put mode=cp in=A",
 		"a call at the node":        stalling + "; 6 put in=A w=majority node={n2/n1}",
+		"the node has applied it":   stalling + "; 6 put in=A w=majority outcome=unknown code=NotReplicated at={n2/n1}",
+		"an isolated node knows":    "0 network {cut/stalling}=n1|n2,n3; 6 put in=A w=majority outcome=unknown code=NotReplicated at=n1",
 		"the node may lead":         stalling + " {/cut=A|n1}; 6 put mode=cp in=A",
 		"a small call may pass":     stalling + "; 6 get in=A node=n1 by=n2 {; 7 put mode=cp in=A/}",
 	})

@@ -130,9 +130,7 @@ func (p *period) findMajorities(g *group) {
 		}
 	}
 	if g.cp {
-		g.leaders = filter(g.running, func(node string) bool {
-			return len(filter(g.running, func(other string) bool { return p.mayReach(node, other) })) >= size
-		})
+		g.leaders = filter(g.running, func(node string) bool { return len(p.mayReachOf(node, g.running)) >= size })
 	}
 }
 
@@ -146,6 +144,10 @@ func (p *period) linked(a, b string) bool {
 // mayReach is linked, but includes stalling links. They oblige the cluster to nothing, and yet may carry messages.
 func (p *period) mayReach(a, b string) bool {
 	return p.up(a) && p.up(b) && !p.cut[[2]string{a, b}] && !p.cut[[2]string{b, a}]
+}
+
+func (p *period) mayReachOf(from string, nodes []string) []string {
+	return filter(nodes, func(node string) bool { return p.mayReach(from, node) })
 }
 
 // linkedTo returns those of the nodes that are linked with from.

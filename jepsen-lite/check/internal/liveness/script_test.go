@@ -54,6 +54,7 @@ func parse(t *testing.T, script string) *history.History {
 			response := object{"op_id": i + 1, "group": "1/" + f["shard"], "outcome": "ok", "served_by": f["by"], "found": false}
 			if f["by"] == "" {
 				response["outcome"], response["code"] = f["outcome"], f["code"]
+				response["served_by"] = f["at"]
 			}
 			add(at+100*time.Millisecond, "complete", response)
 		default:
