@@ -168,7 +168,9 @@ func (t *Transport) Connect(ctx context.Context, members []string, enough int, p
 		}
 		to := raft.ServerAddress(name)
 		t.closeIdleTo(to) // the member may have restarted
-		go t.addIdle(to)  // a heartbeat takes a connection of its own
+		if t.mux.Distant(name) {
+			go t.addIdle(to) // a heartbeat takes a connection of its own
+		}
 		go func() { reached <- t.addIdle(to) && (!probe || t.probe(to)) }()
 	}
 	for left := len(members); enough > 0 && left > 0; left-- {
@@ -191,6 +193,11 @@ func (n *network) probe(to raft.ServerAddress) bool {
 
 // addIdle opens a connection for later requests, and reports whether it has succeeded.
 func (n *network) addIdle(to raft.ServerAddress) bool {
+	end, err := n.mux.awaitDialTurn(n.ctx, string(to))
+	if err != nil {
+		return false
+	}
+	defer end()
 	c, err := n.dial(to)
 	if err == nil {
 		n.keep(to, c)

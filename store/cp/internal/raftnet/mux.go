@@ -15,6 +15,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -54,6 +55,7 @@ type peer struct {
 	beats   *beatSender
 	appends *appendSender
 	terms   *termSender
+	dials   *dialQueue
 }
 
 const (
@@ -185,7 +187,7 @@ func (m *Mux) groups() []*Transport {
 
 // dial opens a connection to the member of a group on another node.
 func (m *Mux) dial(ctx context.Context, to string, group store.GroupID, lineage uint64) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout+4*m.RoundTrip(to))
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout+4*(m.RoundTrip(to)+m.Slowness(to)))
 	defer cancel()
 	conn, err := m.ep.Dial(ctx, to, link.Raft)
 	if err != nil {
@@ -217,6 +219,9 @@ func (m *Mux) dialShared(ctx context.Context, to string, kind store.GroupID) (ne
 	_ = conn.SetReadDeadline(time.Now().Add(groupWait + RequestTimeout))
 	if _, err := io.ReadFull(conn, hello[:]); err != nil || hello[0] != sharedHello {
 		_ = conn.Close()
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			return nil, err
+		}
 		return nil, errNoSharing
 	}
 	_ = conn.SetReadDeadline(time.Time{})
@@ -352,7 +357,7 @@ func (m *Mux) runPeers(ctx context.Context) {
 		}
 		for name := range needed {
 			if needed[name] && stops[name] == nil {
-				p := peer{&beatSender{mux: m, to: name}, newAppendSender(m, name), newTermSender(name)}
+				p := peer{&beatSender{mux: m, to: name}, newAppendSender(m, name), newTermSender(name), &dialQueue{slots: make(chan struct{}, maxDials)}}
 				life, stop := context.WithCancel(ctx)
 				stops[name] = stop
 				m.setPeer(name, p)

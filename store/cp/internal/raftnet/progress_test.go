@@ -86,3 +86,30 @@ func TestHeartbeatCarriesOnlyChanges(t *testing.T) {
 		t.Error("a change of an unknown claim is accepted")
 	}
 }
+
+func TestGroupsTakeTurnsToDialUnlessTheNodeIsOnlyDistant(t *testing.T) {
+	onTwoNodes(t, func(t *testing.T, n *twoNodes) {
+		m := n.muxes["n1"]
+		wantTurns := func(when string, want int) {
+			got := 0
+			for range 2 * maxDials {
+				if end, err := m.awaitDialTurn(t.Context(), "n2"); err == nil {
+					defer end()
+					got++
+				}
+			}
+			if got != want {
+				t.Errorf("%s: %d dials at a time, want %d", when, got, want)
+			}
+		}
+		n.share()
+		wantTurns("near", maxDials)
+		n.openDistant(new(fakeFollower))
+		time.Sleep(5 * time.Second)
+		wantTurns("distant", 2*maxDials)
+		for range maxDials + 1 {
+			m.noteDial("n2", time.Second, nil)
+		}
+		wantTurns("distant and slow", maxDials)
+	})
+}

@@ -128,10 +128,8 @@ type Transport struct {
 	catchUps  catchUps
 	rivals    rivals
 	ballot    ballot
-	followers followers // as this node knows them when it leads
-	// Raft's requests have no context, so the transport has its own.
-	ctx    context.Context
-	cancel context.CancelFunc
+	followers followers          // as this node knows them when it leads
+	cancel    context.CancelFunc // ends ctx
 
 	busy atomic.Bool // something was written since busy was last reset
 	// Only Mux.watchLeaders accesses these.

@@ -3,6 +3,7 @@ package raftnet
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -28,6 +29,8 @@ type network struct {
 	node    string
 	mux     *Mux
 	connect func(member string) (net.Conn, error)
+	// Raft's requests have no context, so the transport has its own.
+	ctx context.Context
 
 	mu   sync.Mutex
 	idle map[raft.ServerAddress][]*peerConn
@@ -133,15 +136,29 @@ func (n *network) call(to raft.ServerAddress, r request) error {
 
 // conn returns an idle connection to a member, or a new one.
 func (n *network) conn(to raft.ServerAddress) (*peerConn, error) {
-	n.mu.Lock()
-	if idle := n.idle[to]; len(idle) > 0 {
-		c := idle[len(idle)-1]
-		n.idle[to] = idle[:len(idle)-1]
-		n.mu.Unlock()
+	if c := n.takeIdle(to); c != nil {
 		return c, nil
 	}
-	n.mu.Unlock()
+	end, err := n.mux.awaitDialTurn(n.ctx, string(to))
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	if c := n.takeIdle(to); c != nil { // an earlier request has opened it meanwhile
+		return c, nil
+	}
 	return n.dial(to)
+}
+
+func (n *network) takeIdle(to raft.ServerAddress) *peerConn {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	idle := n.idle[to]
+	if len(idle) == 0 {
+		return nil
+	}
+	n.idle[to] = idle[:len(idle)-1]
+	return idle[len(idle)-1]
 }
 
 func (n *network) dial(to raft.ServerAddress) (*peerConn, error) {
