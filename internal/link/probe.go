@@ -56,13 +56,10 @@ type Broken struct {
 	Detail     string // the error, if it says more than Cause; it may quote the other end
 }
 
-// probeWithin limits each connection of a probe.
-const probeWithin = 2 * time.Second
-
 // Probe connects to both addresses of a node, and then calls ping, which reports whether the node answers a
 // gossip packet. It returns the first of these that fails. It finds nothing if the endpoint has no sockets, if
-// it has no address of the node, or if a fault rule affects the link.
-func (e *Endpoint) Probe(ctx context.Context, node string, ping func() bool) (_ Broken, broken bool) {
+// it has no address of the node, or if a fault rule affects the link. limit applies to each connection.
+func (e *Endpoint) Probe(ctx context.Context, node string, limit time.Duration, ping func() bool) (_ Broken, broken bool) {
 	s, ok := e.world.(*sockets)
 	if !ok {
 		return Broken{}, false
@@ -76,7 +73,7 @@ func (e *Endpoint) Probe(ctx context.Context, node string, ping func() bool) (_ 
 			return Broken{}, false
 		}
 		b.Addr, b.Gossip = addr, kind == Gossip
-		if err := s.probe(ctx, node, addr); err != nil {
+		if err := s.probe(ctx, node, addr, limit); err != nil {
 			b.Cause, b.Detail = causeOf(err)
 			return b, ctx.Err() == nil
 		}
@@ -91,7 +88,7 @@ const paddingSent, paddingAwaited = 9 << 10, 3 << 10
 
 // ProbeLarge reports whether a link that has passed Probe drops large packets. It sends padding after the greeting,
 // and waits until the other node closes the connection. Releases up to c7b9f921 do that at once, so they always pass.
-func (e *Endpoint) ProbeLarge(ctx context.Context, node string) (_ Broken, broken bool) {
+func (e *Endpoint) ProbeLarge(ctx context.Context, node string, limit time.Duration) (_ Broken, broken bool) {
 	s, ok := e.world.(*sockets)
 	if !ok {
 		return Broken{}, false
@@ -100,14 +97,14 @@ func (e *Endpoint) ProbeLarge(ctx context.Context, node string) (_ Broken, broke
 	if err != nil || e.rules.affect(e.name, node) {
 		return Broken{}, false
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeWithin)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	sock, _, err := s.call(ctx, addr, preface{from: s.cfg.Node, to: node, kind: Asking})
 	if err != nil {
 		return Broken{}, false
 	}
 	defer sock.Close()
-	_ = sock.SetDeadline(time.Now().Add(probeWithin)) // a closed connection fails below
+	_ = sock.SetDeadline(time.Now().Add(limit)) // a closed connection fails below
 	if _, err = sock.Write(make([]byte, paddingSent)); err == nil {
 		_, err = io.Copy(io.Discard, sock)
 	}
@@ -129,8 +126,8 @@ func (r *Rules) affect(a, b string) bool {
 }
 
 // probe returns an error unless the node answers at the address as a member of this cluster.
-func (s *sockets) probe(ctx context.Context, node, address string) error {
-	ctx, cancel := context.WithTimeout(ctx, probeWithin)
+func (s *sockets) probe(ctx context.Context, node, address string, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	sock, with, err := s.call(ctx, address, preface{from: s.cfg.Node, to: node, kind: Asking})
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"testing"
+	"time"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
@@ -88,7 +89,7 @@ func TestProbeNamesTheCause(t *testing.T) {
 			if want.Gossip {
 				want.Addr = gossip
 			}
-			got, broken := s.nodes["n1"].Probe(t.Context(), "n3", func() bool { return !c.noPing })
+			got, broken := s.nodes["n1"].Probe(t.Context(), "n3", 2*time.Second, func() bool { return !c.noPing })
 			t.Log(got.Detail)
 			if got.Detail = ""; broken != (c.want != "") || broken && got != want {
 				t.Errorf("got %+v (%v), want %+v", got, broken, want)
@@ -103,7 +104,7 @@ func TestProbeSkipsALinkWithAFaultRule(t *testing.T) {
 		t.Fatal(err)
 	}
 	for node, want := range map[string]bool{"n2": true, "n3": false} {
-		if got, broken := s.nodes["n1"].Probe(t.Context(), node, func() bool { return false }); broken != want {
+		if got, broken := s.nodes["n1"].Probe(t.Context(), node, 2*time.Second, func() bool { return false }); broken != want {
 			t.Errorf("%s: %+v", node, got)
 		}
 	}
@@ -136,7 +137,7 @@ func TestProbeLargeFindsALinkThatDropsThePadding(t *testing.T) {
 		s := listen(t, func(*Config) {})
 		addr := proxyFirstBytes(t, s.nodes["n3"].Addr(), passed)
 		s.nodes["n1"].world.(*sockets).cfg.Resolve = func(string) (string, string, bool) { return addr, "", true }
-		if b, broken := s.nodes["n1"].ProbeLarge(t.Context(), "n3"); broken != want {
+		if b, broken := s.nodes["n1"].ProbeLarge(t.Context(), "n3", 2*time.Second); broken != want {
 			t.Errorf("with %d bytes: got %v, %v", passed, b, broken)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
@@ -153,8 +154,8 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	p.links = peers.NewLinks(peers.LinksConfig{
 		Node: self, Logger: log, ProbeLarge: n.endpoint.ProbeLarge, Alive: p.members.Has,
 		Names: func() []string { return slices.DeleteFunc(n.book.Names(), p.catalog.Removed) },
-		Probe: func(ctx context.Context, name string) (link.Broken, bool) {
-			return n.endpoint.Probe(ctx, name, func() bool { return !p.members.IgnoresPings(ctx, name) })
+		Probe: func(ctx context.Context, name string, limit time.Duration) (link.Broken, bool) {
+			return n.endpoint.Probe(ctx, name, limit, func() bool { return !p.members.IgnoresPings(ctx, name) })
 		},
 	})
 	p.migrations = migration.New(migration.Config{

@@ -18,8 +18,9 @@ const (
 	probePause = 2 * time.Second
 	// probeRounds is the number of rounds in which each node is probed at least once.
 	probeRounds = 30
-	// probeTries is how often a probe must time out at a node that gossip lists. A saturated link loses some packets.
-	probeTries = 3
+	// probeLimit limits each connection of a probe. A node that gossip lists gets slowProbeLimit, because its link may
+	// only be saturated.
+	probeLimit, slowProbeLimit = 2 * time.Second, 6 * time.Second
 )
 
 // LinksConfig configures [Links].
@@ -28,9 +29,9 @@ type LinksConfig struct {
 	// Names returns the nodes of the cluster, in any order. It may include this node.
 	Names func() []string
 	// Probe tests the link to a node, as link.Endpoint.Probe does.
-	Probe func(ctx context.Context, node string) (link.Broken, bool)
+	Probe func(ctx context.Context, node string, limit time.Duration) (link.Broken, bool)
 	// ProbeLarge, if set, is a second test that only Check makes, because it needs more bandwidth.
-	ProbeLarge func(ctx context.Context, node string) (link.Broken, bool)
+	ProbeLarge func(ctx context.Context, node string, limit time.Duration) (link.Broken, bool)
 	// Alive, if set, reports whether gossip lists a node.
 	Alive  func(node string) bool
 	Logger *slog.Logger
@@ -68,9 +69,13 @@ func (l *Links) probe(ctx context.Context, nodes []string, large bool) []link.Br
 	for i, node := range nodes {
 		all.Go(func() {
 			results[i].Node = node
-			b, broken := l.confirm(ctx, node, l.cfg.Probe)
+			limit := probeLimit
+			if l.cfg.Alive != nil && l.cfg.Alive(node) {
+				limit = slowProbeLimit
+			}
+			b, broken := l.cfg.Probe(ctx, node, limit)
 			if !broken && large {
-				b, broken = l.confirm(ctx, node, l.cfg.ProbeLarge)
+				b, broken = l.cfg.ProbeLarge(ctx, node, limit)
 			}
 			if broken {
 				results[i] = b
@@ -79,17 +84,6 @@ func (l *Links) probe(ctx context.Context, nodes []string, large bool) []link.Br
 	}
 	all.Wait()
 	return results
-}
-
-// confirm returns the result of a probe, and repeats it if congestion may explain its failure.
-func (l *Links) confirm(ctx context.Context, node string, probe func(context.Context, string) (link.Broken, bool)) (link.Broken, bool) {
-	for try := 1; ; try++ {
-		b, broken := probe(ctx, node)
-		timedOut := broken && (b.Cause == link.Silent || b.Cause == link.SmallMTU)
-		if !timedOut || try == probeTries || l.cfg.Alive == nil || !l.cfg.Alive(node) {
-			return b, broken
-		}
-	}
 }
 
 // failing is the state of a link whose last probe has failed. Neither field has a Detail, which may change.

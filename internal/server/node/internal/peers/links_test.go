@@ -22,7 +22,7 @@ func TestBrokenLinkIsLoggedOnceAndOnceWhenItIsOver(t *testing.T) {
 		began, blipped := time.Now(), false
 		links := NewLinks(LinksConfig{
 			Node: "n1", Names: func() []string { return names }, Logger: slog.New(slog.NewTextHandler(&log, nil)),
-			Probe: func(_ context.Context, node string) (link.Broken, bool) {
+			Probe: func(_ context.Context, node string, _ time.Duration) (link.Broken, bool) {
 				b := link.Broken{Node: node, Addr: "host:1", Cause: link.Refused, Detail: time.Now().String()}
 				if node == "n2" && !blipped {
 					blipped = true
