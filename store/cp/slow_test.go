@@ -113,6 +113,21 @@ func TestLargestValueIsSentOnceOnSlowHardware(t *testing.T) {
 	}
 }
 
+func TestArrivingEntriesCountAsHeartbeats(t *testing.T) {
+	onSlowCluster(t, "narrow", 3, func(t *testing.T, c slowCluster) {
+		defer keepsLeading(t, c.first)()
+		time.Sleep(25 * time.Second) // only the connections of heartbeats stay open
+		narrow := link.Rule{From: link.Any, To: link.Any, Bandwidth: narrowest}
+		c.setRules(narrow)
+		narrow.Forgotten, narrow.Kind = time.Now().Add(-time.Second), link.Raft
+		time.AfterFunc(time.Second, func() { c.setRules(narrow) })
+
+		if err := c.first.putSize(t, 10*narrowest, 12*time.Second); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestRetryWaitsForTheAttemptInFlight(t *testing.T) {
 	onSlowCluster(t, "narrow", 3, func(t *testing.T, c slowCluster) {
 		session, err := c.write(store.Command{Op: store.OpenSession})

@@ -72,6 +72,14 @@ func (t *timers) LostMajority() bool {
 	return yields || !s.responding
 }
 
+// Receiving counts the arriving entries of the leader as a heartbeat. On a congested link, the connection of the
+// heartbeats may pause for seconds while others advance.
+func (t *timers) Receiving(from string) {
+	if ra := t.inst.raft.Load(); ra != nil && leaderOf(ra) == from {
+		t.beatAt.Store(new(time.Now()))
+	}
+}
+
 // Abstains reports whether this replica has recently stepped down because its entries did not get through. It has the
 // longest log, so it would win again.
 func (t *timers) Abstains() bool {

@@ -26,6 +26,7 @@ type idleMember struct{ Member }
 func (idleMember) Peers() []string              { return []string{"n1", "n2"} }
 func (idleMember) LeadsIn() uint64              { return 0 }
 func (idleMember) Stale(uint64, string) bool    { return false }
+func (idleMember) Receiving(string)             {}
 func (idleMember) Voters() []string             { return nil }
 func (idleMember) VoterTerm() uint64            { return 7 }
 func (idleMember) CheckTimeouts() time.Duration { return time.Second }

@@ -119,7 +119,11 @@ func (m *Mux) route(ctx context.Context, conn net.Conn) {
 		return
 	}
 	if conn, err := t.track(conn); err == nil {
-		go m.serve(conn, t.cfg.Progress, t.receive)
+		go m.serve(conn, func(r report) {
+			if t.cfg.Progress.Note(); r == arriving {
+				t.cfg.Member.Receiving(conn.RemoteAddr().String())
+			}
+		}, t.receive)
 	}
 }
 

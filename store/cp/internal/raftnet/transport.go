@@ -92,6 +92,8 @@ type Member interface {
 	// Heartbeat processes a shared heartbeat. pause is the longest recent pause between two of them.
 	// It returns false if the member does not follow that leader in that term.
 	Heartbeat(leader string, term uint64, match Position, pause time.Duration) bool
+	// Receiving is called while a request of another member is arriving slowly.
+	Receiving(from string)
 	// CheckTimeouts adjusts Raft's time-outs, so that the member campaigns if its leader has been
 	// silent for too long. It returns after which time to call it again.
 	CheckTimeouts() time.Duration
@@ -278,6 +280,7 @@ func (t *Transport) sendUnshared(id raft.ServerID, target raft.ServerAddress, ar
 	progress := func(r report, age time.Duration) bool {
 		if r == arriving {
 			transit = age
+			t.followers.get(string(id)).confirmed(args.Term, time.Now(), false) // heartbeats may be stuck behind it
 		}
 		t.noteProgress(id, args.Term)
 		return !t.cfg.Member.Stale(args.Term, string(id))

@@ -315,12 +315,12 @@ func (m *message) send(to io.Writer, parts ...any) error {
 	return err
 }
 
-// serve processes the requests of an incoming connection, until it ends or process returns false. It notes the
-// progress of slow requests.
-func (m *Mux) serve(c net.Conn, progress *stall.Progress, process func(raft.RPC) (raft.RPCResponse, bool)) {
+// serve processes the requests of an incoming connection, until it ends or process returns false. It calls progress
+// whenever a report is due.
+func (m *Mux) serve(c net.Conn, progress func(report), process func(raft.RPC) (raft.RPCResponse, bool)) {
 	defer c.Close()
 	source := m.newRequestReader(c, func(r report) {
-		progress.Note()
+		progress(r)
 		if m.reportsProgress() {
 			_ = c.SetWriteDeadline(time.Now().Add(maxSilence))
 			_, _ = c.Write([]byte{byte(r)}) // after an error the response fails, too

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/dialkv/dialkv/internal/sys/stall"
 )
 
 // library is raft.NetworkTransport, as earlier releases use it, on a loopback address.
@@ -154,7 +152,7 @@ func TestRequestsOfEarlierReleasesAreUnderstood(t *testing.T) {
 			if err != nil {
 				return
 			}
-			go NewMux(nil).serve(c, new(stall.Progress), func(rpc raft.RPC) (raft.RPCResponse, bool) { return (<-answers)(rpc), true })
+			go NewMux(nil).serve(c, func(report) {}, func(rpc raft.RPC) (raft.RPCResponse, bool) { return (<-answers)(rpc), true })
 		}
 	}()
 	exchange(t, newLibrary(t), ln.Addr().String(), func(respond func(raft.RPC) raft.RPCResponse) { answers <- respond })
@@ -167,7 +165,7 @@ func TestConnectionsToAnEndedProcessAreClosedTogether(t *testing.T) {
 	n := &network{mux: NewMux(nil), connect: func(string) (net.Conn, error) {
 		here, there := net.Pipe()
 		ends = append(ends, there)
-		go NewMux(nil).serve(there, new(stall.Progress), func(raft.RPC) (raft.RPCResponse, bool) {
+		go NewMux(nil).serve(there, func(report) {}, func(raft.RPC) (raft.RPCResponse, bool) {
 			return raft.RPCResponse{Response: new(raft.TimeoutNowResponse)}, true
 		})
 		return here, nil
