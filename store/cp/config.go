@@ -114,7 +114,7 @@ type Timing struct {
 	// eventual read can then report how old its data may be. Default 1 s.
 	Proof time.Duration
 	// Fixed keeps Heartbeat, Election and Lease at their configured values, even if round trips are
-	// long.
+	// long. Slow requests and failed campaigns still extend them.
 	Fixed bool
 }
 
