@@ -21,6 +21,14 @@ func ForWait(ctx context.Context, waitNs int64) (context.Context, context.Cancel
 	return soft, func() { soft.Free(); cancel() }
 }
 
+// Reporting returns a context without a deadline of its own, on which deadline.Extend calls ReportProgress. It
+// needs no cleanup if ctx is that of a handler.
+func Reporting(ctx context.Context) context.Context {
+	c := deadline.With(ctx, time.Time{})
+	c.Soften(ReportProgress)
+	return c
+}
+
 // ReportProgress tells the caller of a gRPC handler that its request is advancing, so that it keeps waiting.
 func ReportProgress(ctx context.Context) {
 	if p, ok := peer.FromContext(ctx); ok {

@@ -10,7 +10,6 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -57,9 +56,7 @@ func (s *Service) watch(k *client.Keyspace, session *client.Session, r *kvpb.Wat
 	defer w.Close()
 	mode := s.mode(ctx, k, nil)
 	// The caller gets no progress notices while a large change is on its way to this node.
-	waiting := deadline.With(ctx, time.Time{})
-	waiting.Soften(protocol.ReportProgress)
-	defer waiting.Free()
+	waiting := protocol.Reporting(ctx)
 	for {
 		response, err := next(waiting, w)
 		if err != nil {

@@ -6,14 +6,17 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
@@ -142,6 +145,8 @@ func (a *Server) RestoreSnapshot(stream grpc.ClientStreamingServer[kvpb.Snapshot
 		return err
 	}
 	check := func(h *logpb.SnapshotHeader) error { return a.fits(h, id, first.AnyCluster) }
+	advancing := func(began time.Time) bool { return replica.Progress().Advancing(began, liveconn.Timeout) }
+	defer deadline.ExtendWhile(protocol.Reporting(stream.Context()), advancing)()
 	out, err := replica.Restore(stream.Context(), check, dataOf(stream.Recv))
 	if err != nil {
 		return err
