@@ -227,15 +227,16 @@ func TestLargeTopologyArrivesOverANarrowLink(t *testing.T) {
 	})
 }
 
-// slowFile takes six minutes for each of its first two writes.
+// slowFile pauses before each of its first two writes.
 type slowFile struct {
 	bytes.Buffer
 	writes int
+	pause  func()
 }
 
 func (f *slowFile) Write(b []byte) (int, error) {
 	if f.writes++; f.writes <= 2 {
-		time.Sleep(6 * time.Minute)
+		f.pause()
 	}
 	return f.Buffer.Write(b)
 }
@@ -245,7 +246,7 @@ func TestSnapshotTakesAsLongAsItAdvances(t *testing.T) {
 	whole(t, 1, func(t *testing.T, m *localcluster.Memory, ks *client.Keyspace) {
 		putKeys(t, ks, 3, largestValue)
 		c, _ := clientUnder(t, m, narrow)
-		var file slowFile
+		file := slowFile{pause: func() { time.Sleep(6 * time.Minute) }}
 		must(t, c.Keyspace("ks").Save(t.Context(), &file))
 		must(t, errorOf(c.Keyspace("ks").Restore(t.Context(), bytes.NewReader(file.Bytes()))))
 	})

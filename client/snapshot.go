@@ -179,7 +179,7 @@ func forTransfer(ctx context.Context, cc *transport.Conn) (context.Context, cont
 // saveGroup asks the group's members, one after the other, until one has sent all.
 func (c *Client) saveGroup(ctx context.Context, ks shard.Keyspace, n uint32, out io.Writer) error {
 	id := store.GroupID{Keyspace: ks.ID, Shard: n}
-	s := &saving{out: out}
+	s, whole := &saving{out: out}, ctx
 	k := &call{operation: operation{c: c, op: "save", keyspace: ks, group: id, repeatable: nowhere}}
 	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
 		ctx, cancel := forTransfer(ctx, cc)
@@ -189,6 +189,7 @@ func (c *Client) saveGroup(ctx context.Context, ks shard.Keyspace, n uint32, out
 			return transport.Unsent, cc.Unreachable(err)
 		}
 		err = s.receive(stream)
+		k.retryUntil, _ = whole.Deadline() // each chunk has renewed it
 		if err != nil && !s.discard(err) {
 			return transport.Unanswered, err
 		}

@@ -106,6 +106,7 @@ func (cc *Conn) setWait(ctx context.Context, w *Wait, request proto.Message) (so
 	case *kvpb.ReadRequest:
 		r.WaitNs = w.nodeWait(ctx)
 	case *kvpb.WriteRequest:
+		w.bulk = large(r)
 		if r.WaitNs = 0; soft {
 			r.WaitNs = w.nodeWait(ctx)
 		}

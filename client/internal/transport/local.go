@@ -38,7 +38,13 @@ func (l *Local) RoundTrip(ctx context.Context, x *Exchange) error {
 	if now := time.Now(); !at.IsZero() {
 		at = now.Add(protocol.AnswerWithin(at.Sub(now)))
 	}
-	limited := deadline.With(ctx, at)
+	r, isRead := x.Request.(*kvpb.ReadRequest)
+	fetches := r.GetLevel() == store.Quorum.String() // the value comes from other replicas
+	parent := ctx
+	if isRead && !fetches {
+		parent = deadline.Outer(ctx) // the wait below watches the deadline, so ctx needs no timer
+	}
+	limited := deadline.With(parent, at)
 	defer limited.Free()
 	if r, ok := x.Request.(*kvpb.WriteRequest); ok {
 		if deadline.IsSoft(ctx) {
@@ -47,8 +53,7 @@ func (l *Local) RoundTrip(ctx context.Context, x *Exchange) error {
 		x.Reach, x.Response = Answered, l.node.Write(limited, r)
 		return nil
 	}
-	r := x.Request.(*kvpb.ReadRequest)
-	if r.GetLevel() == store.Quorum.String() { // it fetches the value from other replicas
+	if fetches {
 		fetch := new(liveconn.Transfers)
 		x.Wait.transfers = fetch
 		limited.Soften(func(context.Context) { fetch.Note() })
@@ -56,7 +61,7 @@ func (l *Local) RoundTrip(ctx context.Context, x *Exchange) error {
 	came := make(chan *protocol.ReadAnswer, 1)
 	l.run(func() { came <- l.node.Read(limited, r) }) // the disk may hang
 	for x.Wait.Err == nil {
-		due := deadline.With(ctx, x.Wait.Due(ctx))
+		due := deadline.With(parent, x.Wait.Due(ctx))
 		select {
 		case x.Response = <-came:
 			due.Free()

@@ -99,7 +99,7 @@ func (f Front) RoundTrip(ctx context.Context, x *Exchange) (err error) {
 		method = kvpb.Front_Write_FullMethodName
 	}
 	if err = f.Pool.connectFor(ctx, x); err == nil {
-		x.Reach, err = x.Conn.Unary(x.Conn.forUnary(ctx, &x.Wait, method, x.Request), method, x.Request, x.Response)
+		x.Reach, err = x.Conn.exchangeAlone(ctx, &x.Wait, method, x.Request, x.Response)
 	}
 	return err
 }

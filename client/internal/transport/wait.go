@@ -8,6 +8,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 )
 
 // Wait limits how long an exchange waits for its answer, beside its context. The zero value adds no
@@ -25,6 +26,9 @@ type Wait struct {
 	// transfers shows whether the exchange advances. Check looks at it at pollAt.
 	transfers     *liveconn.Transfers
 	began, pollAt time.Time
+	// bulk is set for a large write. Its replication may fill the node's uplink and delay all later receipts, so
+	// the receipts for its upload count, however early they arrive.
+	bulk bool
 }
 
 // Policy decides how long an exchange waits. Its methods may change Until and LateAt.
@@ -38,7 +42,12 @@ type Policy interface {
 }
 
 // InTransit reports whether the exchange is late because data is moving: on its connection, or between the nodes.
-func (w *Wait) InTransit() bool { return w.transfers != nil && w.transfers.Delays(w.began) }
+func (w *Wait) InTransit() bool {
+	if w.bulk {
+		return w.transfers.Delays(w.began.Add(1 - stall.Slow))
+	}
+	return w.transfers != nil && w.transfers.Delays(w.began)
+}
 
 func (w *Wait) begin(ctx context.Context, transfers *liveconn.Transfers) {
 	w.transfers, w.began = transfers, time.Now()

@@ -3,8 +3,9 @@ package deadline
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 func TestOnlySoftDeadlinesYieldToProgress(t *testing.T) {
@@ -25,7 +26,7 @@ func TestOnlySoftDeadlinesYieldToProgress(t *testing.T) {
 		"hard child":      {func(p context.Context) *Context { return hard(soft(p), s) }, false, 30 * s, s},
 		"late hard child": {func(p context.Context) *Context { return hard(soft(p), 5*s) }, true, 30 * s, 5 * s},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		linktest.Bubble(t, func(t *testing.T) {
 			began, limited := time.Now(), c.make(t.Context())
 			defer limited.Free()
 			ctx, cancel := context.WithCancel(limited)

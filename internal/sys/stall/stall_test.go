@@ -6,12 +6,13 @@ import (
 	"net"
 	"os"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 func TestTimerCountsFromTheLastProgress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
 		var p Progress
 		began, fired := time.Now(), make(chan time.Duration, 1)
 		timer := p.AfterFunc(time.Second, func() { fired <- time.Since(began) })
@@ -45,7 +46,7 @@ func TestTransferFailsOnlyIfItStalls(t *testing.T) {
 	} {
 		limit, message := Limit{Silence: 3 * time.Second, Rate: c.rate}, make([]byte, 64*piece)
 		try := func(direction string, transfer func(net.Conn) (int, error), peer func(net.Conn, []byte) (int, error)) {
-			synctest.Test(t, func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
 				near, far := net.Pipe()
 				go func() {
 					defer near.Close()

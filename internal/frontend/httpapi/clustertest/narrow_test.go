@@ -18,12 +18,13 @@ import (
 // paced reads rate bytes a second.
 type paced struct {
 	io.Reader
-	rate int
+	rate  int
+	sleep func(time.Duration)
 }
 
 func (p paced) Read(b []byte) (int, error) {
 	n, err := p.Reader.Read(b[:min(len(b), p.rate)])
-	time.Sleep(time.Duration(n) * time.Second / time.Duration(p.rate))
+	p.sleep(time.Duration(n) * time.Second / time.Duration(p.rate))
 	return n, err
 }
 
@@ -58,8 +59,8 @@ func TestSlowClientsAreServedAndTricklingOnesAreNot(t *testing.T) {
 			conn, err := localcluster.Piped{Memory: m}.DialHTTP(t.Context(), "n1")
 			check(err)
 			request := fmt.Sprintf("%s /v1/keyspaces/ks/%s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", c.method, c.path, len(c.body), c.body)
-			go func() { _, _ = io.Copy(conn, paced{strings.NewReader(request), c.rate}) }() // the response shows an error
-			response, err := http.ReadResponse(bufio.NewReader(paced{conn, c.rate}), nil)
+			go func() { _, _ = io.Copy(conn, paced{strings.NewReader(request), c.rate, time.Sleep}) }() // the response shows an error
+			response, err := http.ReadResponse(bufio.NewReader(paced{conn, c.rate, time.Sleep}), nil)
 			check(err)
 			n, err := io.CopyN(io.Discard, response.Body, store.MaxValue)
 			if response.StatusCode != c.status || (err == nil) != c.getsValue {
