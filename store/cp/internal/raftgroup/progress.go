@@ -170,8 +170,8 @@ func (g *Group) Stalls() Stalls {
 	return s
 }
 
-// MaxSilence is how long work may go without Progress before it counts as stalled.
-const MaxSilence = raftnet.RequestTimeout
+// MaxSilence is how long work may go without Progress before it counts as stalled: two attempts.
+const MaxSilence = 2 * raftnet.RequestTimeout
 
 // Progress is noted whenever entries or snapshots of the group are transferred, stored or applied.
 func (g *Group) Progress() *stall.Progress { return &g.inst.progress }
