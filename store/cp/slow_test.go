@@ -269,6 +269,24 @@ func TestTransferLeavesAWorkingLeaderOnAnySetOfSlowDisks(t *testing.T) {
 	}
 }
 
+// Each sync takes twice its time, as it does behind those of other groups.
+func TestTransfersOnBusyDisksTakeOneTermEach(t *testing.T) {
+	onSlowCluster(t, "four", 4, func(t *testing.T, c slowCluster) {
+		c.slowDisks(0b1111, 2*slowestSync)
+		for _, to := range c.followers {
+			for range 3 {
+				c.wantWrite(t, 20*slowestSync)
+			}
+			term := c.leader().replica.Status().Term
+			err := c.leader().replica.Transfer(t.Context(), to.name)
+			time.Sleep(5 * time.Second)
+			if s := to.replica.Status(); err != nil || s.Role != "leader" || s.Term != term+1 {
+				t.Errorf("after term %d, %s is %s in term %d: %v", term, to.name, s.Role, s.Term, err)
+			}
+		}
+	})
+}
+
 func TestDrainChoosesASuccessorThatDoesNotNeedTheLeader(t *testing.T) {
 	onSlowCluster(t, "five", 5, func(t *testing.T, c slowCluster) {
 		weak, strong := c.followers[0].name, c.followers[1].name

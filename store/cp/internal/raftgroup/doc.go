@@ -113,8 +113,8 @@
 // TestWritesGoOnWithinASecondOfTheLeadersDeath, TestDistantSitesElectALeaderAndReplaceIt.
 //
 // Speed. The leader's lease is written to a private field, with package unsafe. It must grow with the
-// time-outs, and the library has no way to change it: see setLease. Invariant: the lease never exceeds
-// the heartbeat time-out. Tests: TestLeaseIsSetWhereRaftReadsIt,
+// time-outs, and the library has no way to change it: see setLease. Invariant: the next item makes a
+// leader step down in time. Tests: TestLeaseIsSetWhereRaftReadsIt,
 // TestRaftKeepsALeaderForTheLeaseThatWasSet.
 //
 // Liveness. The transport answers a heartbeat with a failure to make a leader step down (timers.stepDown), which
@@ -127,7 +127,8 @@
 // TestStalledLeaderStepsDownOnlyIfOthersCanLead, TestLargestValueIsSentOnceOnSlowHardware.
 //
 // Liveness. A campaign lasts longer after slow requests and failed campaigns (timers.Backoff), because it needs six
-// syncs. Invariant: the extension only waits for responses. Pre-votes are repeated meanwhile, and it ends when all
+// syncs. Voters wait for its outcome (timers.Abstains).
+// Invariant: the extension only waits for responses. Pre-votes are repeated meanwhile, and it ends when all
 // votes are counted. Test: TestLeaderIsElectedOnAnySetOfSlowDisks.
 //
 // Liveness. With a long timeout, the first member of a group campaigns early after its start (Group.campaignEarly).

@@ -80,11 +80,12 @@ func (t *timers) Receiving(from string) {
 	}
 }
 
-// Abstains reports whether this replica has recently stepped down because its entries did not get through. It has the
-// longest log, so it would win again.
+// Abstains reports whether this replica must not campaign yet. After it has voted for another, slow voters may still
+// be storing their votes. After it has stepped down because its entries did not get through, it has the longest log
+// and would win again.
 func (t *timers) Abstains() bool {
-	at := t.yieldedAt.Load()
-	return at != nil && time.Since(*at) < abstention*t.timing.Election+2*t.electionTimeout()
+	within := func(at *time.Time, d time.Duration) bool { return at != nil && time.Since(*at) < d }
+	return within(t.inst.votedAt.Load(), 2*t.slowness()) || within(t.yieldedAt.Load(), abstention*t.timing.Election+2*t.electionTimeout())
 }
 
 // slowness returns the greatest raftnet.Mux.Slowness of the members.
@@ -144,7 +145,7 @@ func (t *timers) restartTimer(ra *raft.Raft, election time.Duration) {
 	conf.ElectionTimeout = max(cmp.Or(election, conf.ElectionTimeout), conf.HeartbeatTimeout+1)
 	for _, step := range []time.Duration{1, -1} {
 		conf.HeartbeatTimeout += step
-		_ = ra.ReloadConfig(conf) // after an error the old timer still expires
+		_ = t.reload(ra, conf) // after an error the old timer still expires
 	}
 }
 

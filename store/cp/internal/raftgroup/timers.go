@@ -170,17 +170,21 @@ func (t *timers) setTimeouts(ra *raft.Raft, factor time.Duration) {
 	if t.current == heartbeat && (election-conf.ElectionTimeout).Abs() <= conf.ElectionTimeout/5 {
 		return
 	}
-	lease := factor * t.timing.Lease
-	if factor == 1 {
-		setLease(ra, lease) // comes first, because it must be below the heartbeat time-out
-	}
 	conf.HeartbeatTimeout, conf.ElectionTimeout = heartbeat, election
-	if err := ra.ReloadConfig(conf); err != nil {
+	if err := t.reload(ra, conf); err != nil {
 		t.logger.Warn("Raft's time-outs cannot be changed", "group", t.inst.group.String(), "heartbeat", heartbeat, "election", election, "error", err)
 		return
 	}
-	setLease(ra, lease)
 	t.current = heartbeat
+}
+
+// reload changes Raft's configuration, and leaves its lease long. LostMajority decides when a leader steps down; Raft
+// could apply a short lease to the rare heartbeats from before the change. The caller holds reloading.
+func (t *timers) reload(ra *raft.Raft, conf raft.ReloadableConfig) error {
+	long := raftnet.Relaxed * t.timing.Lease
+	setLease(ra, min(long, conf.HeartbeatTimeout)) // Raft rejects a longer one
+	defer setLease(ra, long)
+	return ra.ReloadConfig(conf)
 }
 
 // useFastTimers keeps Raft's time-outs short until end is called.
