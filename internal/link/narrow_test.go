@@ -13,7 +13,7 @@ func TestBytesTrickleThroughANarrowLinkBeforeTheEnd(t *testing.T) {
 		here, there := s.connect(t, "n1", "n2", Raft)
 		s.set(t, Rule{From: "n1", To: "n2", Bandwidth: 10 * minSegment})
 		send(t, here, strings.Repeat("x", 20*minSegment))
-		here.Close()
+		_ = here.Close()
 		for range 20 {
 			start := time.Now()
 			n, err := there.Read(make([]byte, window))
@@ -72,7 +72,7 @@ func TestForgottenConnectionsAreSilentAndNewOnesWork(t *testing.T) {
 		here, there := s.connect(t, "n1", "n2", Raft)
 		s.set(t, Rule{From: Any, To: Any, Forgotten: time.Now()})
 		send(t, here, "lost")
-		here.Close()
+		_ = here.Close()
 		expectSilence(t, there)
 		send(t, there, "no error")
 		here, there = s.connect(t, "n1", "n2", Raft)

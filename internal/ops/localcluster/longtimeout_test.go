@@ -12,7 +12,7 @@ import (
 	"github.com/dialkv/dialkv/store/cp"
 )
 
-func TestStartIsNotSlowedByALongElectionTimeout(t *testing.T) {
+func TestLongElectionTimeoutDoesNotDelayTheStart(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		ctx := t.Context()
 		check := func(_ any, err error) {

@@ -244,7 +244,7 @@ func TestRaftReplicatesAfterItsPipelineHasFailed(t *testing.T) {
 }
 
 // Two appends are in flight, and only the first reaches the follower. Its response must not count for the second.
-func TestEachAppendInAPipelineNeedsItsOwnResponse(t *testing.T) {
+func TestResponseCountsForOneAppendOfAPipeline(t *testing.T) {
 	onTwoNodes(t, func(t *testing.T, n *twoNodes) {
 		f := new(fakeFollower)
 		p := mustPipeline(t, n.openDistant(f))

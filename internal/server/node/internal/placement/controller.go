@@ -48,8 +48,8 @@ type Config struct {
 
 // inExperiment reports whether links are cut, delayed or lossy on purpose. Narrow or stalling links do not count:
 // they stand for slow hardware, on which balancing must work.
-func (c *Config) inExperiment() bool {
-	return slices.ContainsFunc(c.FaultRules(), func(r link.Rule) bool {
+func (cfg *Config) inExperiment() bool {
+	return slices.ContainsFunc(cfg.FaultRules(), func(r link.Rule) bool {
 		return r.Action != link.Pass || r.Delay+r.Jitter > 0 || r.Loss+r.Duplicate+r.Reorder > 0
 	})
 }
