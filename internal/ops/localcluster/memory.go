@@ -244,7 +244,7 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 		case errors.Is(r.err, engine.ErrWrongCache):
 			m.wrongCache.CompareAndSwap(nil, new(fmt.Errorf("%s: %w", name, r.err)))
 		case r.err == nil, life.Err() != nil, r.killed.Load(), diskErrors() > before:
-		case !errors.Is(r.err, store.Denied) && !errors.Is(r.err, store.Corrupt):
+		case !exitIsIntended(r.err):
 			m.unexpectedExit.CompareAndSwap(nil, new(fmt.Errorf("%s: %w", name, r.err)))
 		}
 	}()
@@ -266,6 +266,12 @@ func (m *Memory) UnexpectedExit() error {
 		return *err
 	}
 	return nil
+}
+
+// exitIsIntended reports whether a node has exited because its data is damaged or outdated, as
+// docs/disaster-recovery.md describes.
+func exitIsIntended(err error) bool {
+	return errors.Is(err, store.Denied) || errors.Is(err, store.Corrupt) || strings.Contains(err.Error(), "recovered from another node")
 }
 
 func (m *Memory) awaitReady(ctx context.Context, name string) error {
