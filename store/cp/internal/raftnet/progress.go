@@ -212,7 +212,7 @@ func (r *requestReader) due() (due report, delay time.Duration) {
 			due, delay = arriving, max(age, queueDelay)
 		case r.open > r.starved:
 			due, delay = processing, age
-		case r.arrived:
+		case r.periods == 0:
 			delay = queueDelay
 		}
 		r.arrived, r.since, r.periods = false, time.Now(), r.periods+1

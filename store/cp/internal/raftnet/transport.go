@@ -172,6 +172,9 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		return err
 	}
 	args.LeaderCommitIndex = t.cfg.Log.Persisted(args.LeaderCommitIndex)
+	if sizeOf(args) > bulkAppend { // TCP's first burst may overflow a narrow link, which delays the first report
+		defer time.AfterFunc(stall.Slow, t.cfg.Progress.Note).Stop()
+	}
 	for wait := firstRetry; ; wait = min(2*wait, lastRetry) {
 		resets, changed := f.beginAppend(args)
 		if changed != nil {
