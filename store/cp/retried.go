@@ -3,6 +3,8 @@ package cp
 import (
 	"context"
 	"sync"
+
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 )
 
 // largeCommand is the size from which a command may take longer to replicate than its client waits for one attempt.
@@ -58,6 +60,7 @@ func (l *largeWrites) awaitFirst(ctx context.Context, c *pending) (outcome, bool
 		return outcome{}, false
 	}
 	c.stage.Store(abandoned)
+	deadline.Extend(ctx) // a retry may have too little time left to see any progress
 	w := first.(*largeWrite)
 	select {
 	case <-w.done:
