@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/stall"
 )
 
 const (
@@ -22,6 +24,8 @@ type dialQueue struct {
 	slots chan struct{}
 	// slow counts the slow dials since the last fast or failed one.
 	slow atomic.Int32
+	// counted is noted when such a dial completes.
+	counted stall.Progress
 }
 
 // awaitDialTurn waits until a group may dial a node, and returns a function that ends the turn. Dials to a distant node
@@ -41,13 +45,16 @@ func (m *Mux) awaitDialTurn(ctx context.Context, to string) (end func(), err err
 	}
 }
 
-// noteDial records the result of a group's dial. A few slow ones may only have waited for the end of a partition.
+// noteDial records the result of a group's dial. Slow dials that overlap count once, because they may only have waited
+// for a partition or a paused process.
 func (m *Mux) noteDial(to string, took time.Duration, err error) {
 	switch q := m.peer(to).dials; {
 	case q == nil:
 	case err != nil || took < slowDial+4*m.RoundTrip(to):
 		q.slow.Store(0)
-	case q.slow.Add(1) > maxDials:
-		m.noteSlow(to, queueDelay)
+	case q.counted.Idle(time.Time{}) >= took:
+		if q.counted.Note(); q.slow.Add(1) > 1 {
+			m.noteSlow(to, queueDelay)
+		}
 	}
 }

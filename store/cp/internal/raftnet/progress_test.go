@@ -110,6 +110,9 @@ func TestGroupsTakeTurnsToDialUnlessTheNodeIsOnlyDistant(t *testing.T) {
 		for range maxDials + 1 {
 			m.noteDial("n2", time.Second, nil)
 		}
+		wantTurns("after a pause", 2*maxDials)
+		time.Sleep(time.Second)
+		m.noteDial("n2", time.Second, nil)
 		wantTurns("distant and slow", maxDials)
 	})
 }

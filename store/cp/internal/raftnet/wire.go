@@ -218,7 +218,7 @@ func (n *network) exchange(c *peerConn, r request) error {
 		}
 		return n.awaitResponse(c, r, limit)
 	}
-	defer time.AfterFunc(reportPeriod*2/3, func() { n.mux.noteSlow(c.member, queueDelay) }).Stop()
+	defer time.AfterFunc(reportPeriod*2/3+3*n.mux.RoundTrip(c.member), func() { n.mux.noteSlow(c.member, queueDelay) }).Stop()
 	// Reports must be read while the write blocks. A failure of either direction ends the other.
 	_ = c.SetWriteDeadline(time.Time{})
 	sent := make(chan error, 1)
