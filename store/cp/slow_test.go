@@ -252,7 +252,7 @@ func TestTransferWaitsUntilTheSuccessorHasTheLog(t *testing.T) {
 	}
 }
 
-// A successor with a slower disk than the leader may lose the election.
+// A successor with a slower disk than another voter may lose the election.
 func TestTransferLeavesAWorkingLeaderOnAnySetOfSlowDisks(t *testing.T) {
 	for disks := range 0b1000 {
 		for _, idle := range []time.Duration{0, 15 * time.Second} {
@@ -260,7 +260,7 @@ func TestTransferLeavesAWorkingLeaderOnAnySetOfSlowDisks(t *testing.T) {
 				c.slowDisks(disks, slowestSync)
 				c.put("k", "v")
 				time.Sleep(idle)
-				if err := c.first.replica.Transfer(within(t, 10*time.Second), c.followers[0].name); err != nil && disks&0b011 != 0b010 {
+				if err := c.first.replica.Transfer(within(t, 10*time.Second), c.followers[0].name); err != nil && (disks&0b010 == 0 || disks == 0b111) {
 					t.Error(err)
 				}
 				c.wantWrite(t, 20*slowestSync)
