@@ -34,7 +34,7 @@ type stream struct {
 
 	mu    sync.Mutex
 	quiet *time.Timer // calls checkSilence
-	// since is when the wait for the next message began. It is zero while nobody waits.
+	// since is when the wait for the next message began. It is zero between waits.
 	since time.Time
 }
 

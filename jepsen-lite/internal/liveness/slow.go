@@ -16,7 +16,7 @@ const (
 	// allowedSyncs covers a change of the leader and a write, where each sync may wait for another one.
 	allowedSyncs   = 30
 	transferFactor = 2
-	// stallTime is what it takes to find stalled connections and to work around them.
+	// stallTime is the time allowed to detect stalled connections and to replace them or their leader.
 	stallTime = 10 * time.Second
 )
 

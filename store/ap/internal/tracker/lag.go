@@ -136,7 +136,7 @@ func (l *Lag) Behind(members *Placed, have *causal.History, since time.Time) boo
 }
 
 // Stalled returns, for each peer that is reachable or alive, how long a replica with this vector has received nothing
-// of the writes that it lacks. If no stream opens, it cannot know what it lacks, and all that time counts. The result
+// of the writes that it lacks. The time without an open stream to the peer also counts. The result
 // is 0 during a merge that has lasted longer than a silent stream would.
 func (l *Lag) Stalled(members *Placed, have *causal.History) map[string]time.Duration {
 	l.mu.Lock()
