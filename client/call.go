@@ -157,6 +157,7 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 		deadline.Renew(ctx)
 		k.retryUntil, _ = ctx.Deadline()
 	}
+	k.permit.Began = k.began
 	k.permit.Done(k.verdict(err))
 	if told := k.c.cfg.Observe.Attempt; told != nil {
 		told(AttemptEvent{k.op, k.keyspace.Name, k.Node, k.failureOf(err), time.Since(k.began)})

@@ -67,6 +67,28 @@ func TestClientAddsNoRoundTrip(t *testing.T) {
 	})
 }
 
+// The pause begins at each moment between two refreshes of the topology.
+func TestWriteAfterAShortPauseWaitsForNoPing(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		p := newPartition(t, 3, nodeFaults["none"])
+		put := callKind{mode: store.AP, w: store.WLocal}
+		var all sync.WaitGroup
+		for i := range time.Duration(10) {
+			all.Go(func() {
+				c := p.siteAt(80, 150, 150).open()
+				time.Sleep(8*time.Second + i*gracePeriod/10)
+				p.must(put.call(t.Context(), c))
+				time.Sleep(3800 * time.Millisecond)
+				began := time.Now()
+				if err := put.call(t.Context(), c); err != nil || time.Since(began) >= 160*time.Millisecond {
+					t.Errorf("the put took %v, want one round trip of 80 ms: %v", time.Since(began), err)
+				}
+			})
+		}
+		all.Wait()
+	})
+}
+
 // The nodes wait for a session until their deadline. The test tries each way in which a deadline reaches a node, with
 // each distance and timeout.
 func TestRejectionArrivesBeforeTheDeadline(t *testing.T) {

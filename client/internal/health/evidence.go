@@ -9,7 +9,7 @@ import (
 // EvidenceFor is how long a response or a failed ping counts as evidence.
 const EvidenceFor = time.Second
 
-// presumedFor is how long a node is presumed reachable after a topology response. Together with MaxWait, which
+// presumedFor is how long a node is presumed reachable after a prompt response. Together with MaxWait, which
 // limits the request, it must stay below the grace period of 5 s in docs/concepts.md. A write after the grace period
 // then never relies on a request from before the fault.
 const presumedFor = 4 * time.Second
@@ -45,6 +45,7 @@ type Report struct {
 type contact struct {
 	at         time.Time // of the last response or failed ping; zero after a timeout of a call
 	responded  bool
+	promptAt   time.Time // of the last response that took at most MaxWait
 	reportedAt time.Time
 	report     Report
 	pingBegan  time.Time // zero: no ping is in progress
@@ -86,14 +87,14 @@ func (n *Node) Evidence(need Need, at time.Time) Evidence {
 	return WasAble
 }
 
-// PresumedReachable reports whether the node has sent the topology within presumedFor, no request has timed out
+// PresumedReachable reports whether the node has responded promptly within presumedFor, no request has timed out
 // since, and no ping is overdue.
 func (n *Node) PresumedReachable(now time.Time) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	c := &n.contact
 	overdue := !c.pingBegan.IsZero() && now.Sub(c.pingBegan) > n.RoundTrip()
-	return c.responded && !overdue && store.Elapsed(c.reportedAt, now) < presumedFor
+	return c.responded && !overdue && store.Elapsed(c.promptAt, now) < presumedFor
 }
 
 // PresumeAble makes a new node count as one whose last news was good.
@@ -108,7 +109,7 @@ func (n *Node) NoteReport(r Report) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	c, now := &n.contact, time.Now()
-	c.at, c.responded, c.reportedAt, c.report = now, true, now, r
+	c.at, c.responded, c.promptAt, c.reportedAt, c.report = now, true, now, now, r
 }
 
 // BeginPing returns when the ping in progress began. If it returns true, that is a new one, which the caller must

@@ -128,6 +128,7 @@ func (n *Node) unlock() {
 type Permit struct {
 	Node    *Node // nil: nothing is noted
 	version uint64
+	Began   time.Time     // set by the holder
 	Took    time.Duration // set by the holder for a read that was answered; zero if it says nothing about others
 }
 
@@ -190,6 +191,9 @@ func (p Permit) Done(v Verdict) {
 	case CallerLeft:
 		n.noteAbandoned(now)
 	case Answered:
+		if now.Sub(p.Began) <= MaxWait {
+			n.contact.promptAt = now
+		}
 		if p.Took > 0 {
 			n.readTimes.note(p.Took)
 		}
