@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -158,6 +159,7 @@ type Events struct {
 }
 
 func (c Config) withDefaults() Config {
+	c.Bootstrap = slices.Clone(c.Bootstrap) // the replica reads it after Open has returned
 	t, k := &c.Timing, &c.Compaction
 	t.Heartbeat = cmp.Or(t.Heartbeat, 300*time.Millisecond)
 	t.Election = cmp.Or(t.Election, t.Heartbeat)
