@@ -10,7 +10,7 @@ import (
 // nodeParts are the folders with the code of a node.
 var nodeParts = []string{
 	"store/", "membership/", "internal/server/", "internal/engine/", "internal/feed/", "internal/link/", "internal/protocol/",
-	"internal/backup/", "internal/budget/", "internal/decimal/", "internal/revision/", "internal/scan/", "internal/shard/", "internal/sys/deadline/",
+	"internal/admission/", "internal/backup/", "internal/budget/", "internal/decimal/", "internal/revision/", "internal/scan/", "internal/shard/", "internal/sys/deadline/",
 	"internal/frontend/gateway/", "internal/frontend/httpapi/", "internal/frontend/redis/",
 }
 

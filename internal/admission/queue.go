@@ -1,0 +1,184 @@
+package admission
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	// sweepInterval is the time between two checks of the waiting calls.
+	sweepInterval = 50 * time.Millisecond
+	// fewCalls at a gate are no overload, however slow they are.
+	fewCalls = 4
+)
+
+// queue holds the calls that wait at a gate.
+type queue struct {
+	// waiting may include calls that have left, but does not begin with one.
+	waiting      []*waiter
+	waitingBytes int
+	sweeping     bool
+	// burst is the number of calls in the last burst.
+	burst int
+}
+
+type waiter struct {
+	ticket  Ticket
+	arrived time.Time
+	// end is the deadline. It is zero if the call waits as long as its context lasts.
+	end time.Time
+	// done is closed when left is set. The call was admitted if err is nil.
+	done chan struct{}
+	left bool
+	err  error
+}
+
+// enqueue makes a call wait. Once the gate is overloaded, it rejects a call immediately if the queue is too long for it.
+//
+// A soft deadline extends in the queue, but only for as many calls as arrived together. So a batch or a pool of workers
+// succeeds on any link, while calls that keep arriving too fast are rejected.
+func (g *Gate) enqueue(t Ticket, now, end time.Time, soft bool) *waiter {
+	w := &waiter{ticket: t, arrived: now, end: end, done: make(chan struct{})}
+	present, ahead := g.calls+len(g.waiting)+1, g.waitingBytes
+	if g.inBurst(now) {
+		g.burst = present
+	}
+	if soft && present <= max(g.burst, fewCalls) {
+		w.end = time.Time{}
+	}
+	g.waitingBytes += t.cost
+	// The rate of the last second does not predict a longer wait.
+	if spare := g.spareTime(w, now); g.overloaded(now) && spare < 2*horizon && !g.finishes(ahead, spare, now) {
+		g.remove(w, g.overload(now))
+		return w
+	}
+	g.waiting = append(g.waiting, w)
+	if !g.sweeping {
+		g.sweeping = true
+		time.AfterFunc(sweepInterval, g.sweep)
+	}
+	return w
+}
+
+// spareTime returns how much longer a call may wait.
+func (g *Gate) spareTime(w *waiter, now time.Time) time.Duration {
+	if w.end.IsZero() {
+		return time.Hour
+	}
+	allowed := w.ticket.allowed
+	return w.end.Sub(now) - min(max(3*g.usualTime, allowed/4), allowed*3/2)
+}
+
+func (g *Gate) await(ctx context.Context, w *waiter) (Ticket, error) {
+	select {
+	case <-w.done:
+		return w.ticket, w.err
+	default:
+	}
+	if w.end.IsZero() {
+		defer deadline.ExtendWhile(ctx, g.advancing)()
+	}
+	select {
+	case <-w.done:
+	case <-ctx.Done():
+		g.abandon(ctx, w)
+	}
+	if w.err == nil && w.end.IsZero() && g.advancing(w.arrived) {
+		deadline.Renew(ctx)
+	}
+	return w.ticket, w.err
+}
+
+// advancing reports whether a call has advanced recently, and since the given time.
+func (g *Gate) advancing(since time.Time) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.advancedAt.After(since) && time.Since(g.advancedAt) < stallTime
+}
+
+// abandon removes a call whose context has ended, unless it has just left the queue.
+func (g *Gate) abandon(ctx context.Context, w *waiter) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now := time.Now()
+	switch {
+	case w.left:
+	case errors.Is(ctx.Err(), context.Canceled):
+		g.remove(w, store.Expired(ctx, "earlier calls"))
+	default:
+		g.reject(w, now)
+	}
+	g.dispatch(now)
+}
+
+// dispatch admits waiting calls in order, as far as they fit.
+func (g *Gate) dispatch(now time.Time) {
+	for len(g.waiting) > 0 {
+		if w := g.waiting[0]; !g.expire(w, now) {
+			if !g.fits(&w.ticket, now) {
+				return
+			}
+			g.admit(&w.ticket, now)
+			g.remove(w, nil)
+		}
+		g.waiting[0] = nil
+		g.waiting = g.waiting[1:]
+	}
+}
+
+// sweep makes the decisions that depend only on time. It repeats while calls wait.
+func (g *Gate) sweep() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now := time.Now()
+	if g.stalled(now) && now.Sub(g.burstAt) >= stallTime {
+		g.bytes, g.stalls, g.burstAt = 0, g.stalls+1, now
+	}
+	g.waiting = slices.DeleteFunc(g.waiting, func(w *waiter) bool { return g.expire(w, now) })
+	g.dispatch(now)
+	if g.sweeping = len(g.waiting) > 0; g.sweeping {
+		time.AfterFunc(sweepInterval, g.sweep)
+	}
+}
+
+func (g *Gate) stalled(now time.Time) bool { return now.Sub(g.advancedAt) >= stallTime }
+
+// expire rejects a call that cannot wait any longer, and reports whether the call has left the queue.
+func (g *Gate) expire(w *waiter, now time.Time) bool {
+	if !w.left && g.spareTime(w, now) < 0 {
+		g.reject(w, now)
+	}
+	return w.left
+}
+
+func (g *Gate) reject(w *waiter, now time.Time) {
+	if g.stalled(now) && now.Sub(w.arrived) >= stallTime {
+		g.remove(w, &store.Error{Code: store.Unavailable, Msg: "timed out waiting for earlier calls, which make no progress", Cause: context.DeadlineExceeded})
+	} else {
+		g.remove(w, g.overload(now))
+	}
+}
+
+// overload notes a rejection and returns its error.
+func (g *Gate) overload(now time.Time) error {
+	g.rejectedAt = now
+	return &store.Error{
+		Code: store.Overloaded, RetryAfter: horizon, Try: "fewer calls at a time, or a longer timeout",
+		Msg: fmt.Sprintf("the call would not finish in time, because earlier calls have %d kB left to process", (g.bytes+g.waitingBytes)/1000+1),
+	}
+}
+
+// remove ends the wait of a call.
+func (g *Gate) remove(w *waiter, err error) {
+	g.waitingBytes -= w.ticket.cost
+	if w.left, w.err = true, err; err != nil {
+		w.ticket = Ticket{}
+	}
+	close(w.done)
+}
