@@ -178,6 +178,7 @@ type flightKey struct {
 	key     string
 	level   store.Level
 	bound   time.Duration
+	bytes   uint32
 	cluster string // of the session, and its epoch: a node refuses others
 	epoch   uint64
 	token   string // of a bounded read, whose answer covers it
@@ -204,7 +205,7 @@ func (c *Client) shared(q store.Query) bool {
 func (s *Session) flightKey(group store.GroupID, q store.Query, tok []byte) flightKey {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	k := flightKey{group: group, key: q.Key, level: q.Level, bound: q.Bound, cluster: s.tok.Cluster, epoch: s.tok.Epoch}
+	k := flightKey{group: group, key: q.Key, level: q.Level, bound: q.Bound, bytes: q.PageBytes, cluster: s.tok.Cluster, epoch: s.tok.Epoch}
 	if q.Level == store.Bounded {
 		k.token = string(tok)
 	}

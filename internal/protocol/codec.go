@@ -110,7 +110,7 @@ func textSize(texts ...string) (size int, valid bool) {
 }
 
 func (m *readRequest) plainSize() (int, bool) {
-	scan := m.Limit != 0 || m.Prefix != "" || m.To != "" || m.Reverse || m.KeysOnly || m.Count || m.CountStep != 0 || m.Page != "" || m.LastPage || m.PageBytes != 0 || m.Leases || m.WaitNs != 0
+	scan := m.Limit != 0 || m.Prefix != "" || m.To != "" || m.Reverse || m.KeysOnly || m.Count || m.CountStep != 0 || m.Page != "" || m.LastPage || m.Leases || m.WaitNs != 0
 	size, valid := textSize(m.Keyspace, m.Key, m.Level, m.Cluster, m.User)
 	return plainOverhead + size + len(m.Token), valid && !scan && !m.Siblings && m.Trace == nil && !hasUnknown((*kvpb.ReadRequest)(m))
 }
@@ -125,7 +125,8 @@ func (m *readRequest) appendPlain(b []byte) []byte {
 	b = wire.AppendUint(b, 10, uint64(m.BoundNs))
 	b = wire.AppendBytes(b, 18, m.Cluster)
 	b = wire.AppendBytes(b, 19, m.User)
-	return wire.AppendUint(b, 21, uint64(m.SessionWaitNs))
+	b = wire.AppendUint(b, 21, uint64(m.SessionWaitNs))
+	return wire.AppendUint(b, 24, uint64(m.PageBytes))
 }
 
 func (m *readRequest) parsePlain(b []byte) bool {
@@ -133,7 +134,7 @@ func (m *readRequest) parsePlain(b []byte) bool {
 	*m = readRequest{
 		Keyspace: r.Name(1), KeyspaceId: r.Uint(2), Shard: uint32(r.Uint(3)), Key: r.Text(4), Level: r.Name(5),
 		Token: r.Copy(6), BoundNs: int64(r.Uint(10)), Cluster: r.Name(18), User: r.Name(19),
-		SessionWaitNs: int64(r.Uint(21)),
+		SessionWaitNs: int64(r.Uint(21)), PageBytes: uint32(r.Uint(24)),
 	}
 	return r.Done()
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -29,19 +30,25 @@ import (
 // Conn is a connection to a node, with the stream that its reads and writes share.
 type Conn struct {
 	*grpc.ClientConn
-	Transfers liveconn.Transfers
+	Transfers *liveconn.Transfers // shared with bulk
 
 	pool    *Pool
-	tcp     bool                     // no Config.Dial: a seed is the address of a socket
-	addr    func(node string) string // Config.Addr
-	to      atomic.Pointer[Endpoint] // the endpoint to dial
-	failure atomic.Pointer[error]    // of the last dial
-	unready atomic.Pointer[error]    // why the last Pool.Ready has failed; nil if it has not
+	to      *atomic.Pointer[Endpoint] // the endpoint to dial
+	failure atomic.Pointer[error]     // of the last dial
+	unready atomic.Pointer[error]     // why the last Pool.Ready has failed; nil if it has not
 
 	stream  atomic.Pointer[multiplex.Stream] // the last that was opened; nil before the first
 	opening chan struct{}                    // held while a stream is opened
 	running sync.WaitGroup                   // the goroutines of streams
+
+	bulk      *Conn        // the second connection to the node, for large messages
+	calls     atomic.Int64 // reads and writes in progress on both connections
+	bulkGets  atomic.Int64 // how many more gets go straight to bulk
+	dialUntil atomic.Int64 // when calls stop waiting for bulk, in Unix nanoseconds; 0 after it was established
 }
+
+// Close closes both connections.
+func (cc *Conn) Close() error { return errors.Join(cc.ClientConn.Close(), cc.bulk.ClientConn.Close()) }
 
 // Invoke makes a unary call without the application's metadata.
 func (cc *Conn) Invoke(ctx context.Context, method string, request, response any, opts ...grpc.CallOption) error {
@@ -82,9 +89,9 @@ func (cc *Conn) Unreachable(cause error) error {
 	case certs.Plain(cause):
 		out.Code, out.Msg, out.Cause = store.Unauthenticated, e.String()+" does not use TLS", nil
 		out.Try = hint.NodeWithoutTLS.For(hint.Go)
-	case !cc.tcp:
+	case cc.pool.cfg.Dial != nil: // the address need not be that of a socket
 	case e.Seed == "":
-		out.Msg += " at " + cc.addr(e.Node)
+		out.Msg += " at " + cc.pool.cfg.Addr(e.Node)
 		out.Try = hint.NodeUnreachable.For(hint.Go)
 	case oserr.Refused(cause):
 		out.Msg, out.Cause = "nothing listens at "+e.Seed, syscall.ECONNREFUSED // without the address, which is in the message
@@ -106,7 +113,7 @@ func (cc *Conn) setWait(ctx context.Context, w *Wait, request proto.Message) (so
 	case *kvpb.ReadRequest:
 		r.WaitNs = w.nodeWait(ctx)
 	case *kvpb.WriteRequest:
-		w.bulk = large(r)
+		w.bulk = sizeOf(r) > maxShared
 		if r.WaitNs = 0; soft {
 			r.WaitNs = w.nodeWait(ctx)
 		}
@@ -131,9 +138,18 @@ func (cc *Conn) forUnary(ctx context.Context, w *Wait, method string, request pr
 // the window of a stream has at first.
 const maxShared = 64 << 10
 
-// large reports whether a write is too large for the shared stream.
-func large(r *kvpb.WriteRequest) bool {
-	return len(r.GetValue()) > maxShared || r.GetTxn() != nil && proto.Size(r) > maxShared
+// sizeOf returns the bytes of a write's value or transaction.
+func sizeOf(r *kvpb.WriteRequest) int {
+	if r.GetTxn() != nil {
+		return proto.Size(r.Txn)
+	}
+	return len(r.GetValue())
+}
+
+// hasGets reports whether the response to a transaction may be large.
+func hasGets(t *kvpb.Txn) bool {
+	isGet := func(s *kvpb.Step) bool { return s.GetOp() == kvpb.Op_OP_GET }
+	return slices.ContainsFunc(t.GetThen(), isGet) || slices.ContainsFunc(t.GetElse(), isGet)
 }
 
 // largePage reports whether a read asks for a page that is likely to be large. The first page of a list of keys,
@@ -144,22 +160,15 @@ func largePage(r *kvpb.ReadRequest) bool {
 
 var errStreamEnds = errors.New("the stream was closed as soon as it was opened")
 
-// exchange sends a read or a write, and decodes the answer into response. The requests of a connection
-// share one stream, which costs less than a unary call for each. Large requests, and requests with
-// large answers, are unary calls: on the stream all others would wait until they have passed.
-func (cc *Conn) exchange(ctx context.Context, w *Wait, request proto.Message, response Response) (Reach, error) {
-	ask, want := protocol.ReadAsked, protocol.ReadAnswered
-	switch r := request.(type) {
-	case *kvpb.ReadRequest:
-		if largePage(r) {
-			return cc.exchangeAlone(ctx, w, kvpb.KV_Read_FullMethodName, r, response)
-		}
-	case *kvpb.WriteRequest:
-		ask, want = protocol.WriteAsked, protocol.WriteAnswered
-		if large(r) {
-			return cc.exchangeAlone(ctx, w, kvpb.KV_Write_FullMethodName, r, response)
-		}
+// sendKV is the sender for the KV service. Its requests share one stream, which costs less than a unary call for each.
+func (cc *Conn) sendKV(ctx context.Context, w *Wait, request proto.Message, response Response, alone bool) (Reach, error) {
+	method, ask, want := kvpb.KV_Read_FullMethodName, protocol.ReadAsked, protocol.ReadAnswered
+	if r, ok := request.(*kvpb.WriteRequest); ok {
+		method, ask, want = kvpb.KV_Write_FullMethodName, protocol.WriteAsked, protocol.WriteAnswered
 		cc.setWait(ctx, w, r)
+	}
+	if alone {
+		return cc.exchangeAlone(ctx, w, method, request, response)
 	}
 	message, err := protocol.Seal(ask, request)
 	if err != nil {
@@ -189,9 +198,6 @@ func (cc *Conn) exchange(ctx context.Context, w *Wait, request proto.Message, re
 	}
 	if err := got.Frame.Open(response); err != nil {
 		return Unanswered, protocol.FromStatus(err)
-	}
-	if r, ok := request.(*kvpb.ReadRequest); ok && response.GetError().GetCode() == string(store.TooLarge) {
-		return cc.exchangeAlone(ctx, w, kvpb.KV_Read_FullMethodName, r, response) // the siblings of a key may be too large for the stream
 	}
 	return Answered, nil
 }

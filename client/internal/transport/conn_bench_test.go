@@ -47,9 +47,9 @@ func BenchmarkUnary(b *testing.B) {
 
 func BenchmarkMany(b *testing.B) {
 	wires(b, func(ctx context.Context, cc *Conn, w *kvpb.WriteRequest) (Reach, error) {
-		return cc.exchange(ctx, new(Wait), w, &kvpb.WriteResponse{})
+		return cc.exchange(ctx, new(Wait), w, &kvpb.WriteResponse{}, (*Conn).sendKV)
 	}, func(ctx context.Context, cc *Conn, r *kvpb.ReadRequest) (Reach, error) {
-		return cc.exchange(ctx, new(Wait), r, &kvpb.ReadResponse{})
+		return cc.exchange(ctx, new(Wait), r, &kvpb.ReadResponse{}, (*Conn).sendKV)
 	})
 }
 

@@ -1,18 +1,21 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/wake"
@@ -60,31 +63,39 @@ func (p *Pool) get(e Endpoint) (*Conn, error) {
 	if cc := p.open[e]; cc != nil {
 		return cc, nil
 	}
-	cc := &Conn{pool: p, tcp: p.cfg.Dial == nil, addr: p.cfg.Addr, opening: make(chan struct{}, 1)}
+	cc := &Conn{Transfers: new(liveconn.Transfers), to: new(atomic.Pointer[Endpoint])}
+	cc.bulk = &Conn{Transfers: cc.Transfers, to: cc.to}
 	cc.to.Store(&e)
-	var err error
-	cc.ClientConn, err = protocol.DialMember(e.String(), p.memberOf(cc), func(ctx context.Context, _ string) (net.Conn, error) {
-		raw, err := p.connect(ctx, *cc.to.Load())
-		cc.failure.Store(&err)
-		if err != nil {
-			return nil, err
-		}
-		return wire{raw, cc}, nil
-	}, protocol.WithToken(p.cfg.Token), protocol.WithIncarnation(p.cfg.Cluster), protocol.WithTransfers(&cc.Transfers))
-	if err != nil {
+	if err := cmp.Or(p.prepare(cc, e), p.prepare(cc.bulk, e)); err != nil {
 		return nil, &store.Error{Code: store.Invalid, Msg: "the address " + e.String() + " cannot be dialled", Cause: err}
 	}
 	p.open[e] = cc
 	return cc, nil
 }
 
+// prepare sets up a connection, which is dialled by its first call.
+func (p *Pool) prepare(cc *Conn, e Endpoint) (err error) {
+	cc.pool, cc.opening = p, make(chan struct{}, 1)
+	cc.ClientConn, err = protocol.DialMember(e.String(), p.memberOf(cc, e.Seed), func(ctx context.Context, _ string) (net.Conn, error) {
+		raw, err := p.connect(ctx, *cc.to.Load())
+		cc.failure.Store(&err)
+		if err != nil {
+			return nil, err
+		}
+		return wire{raw, cc}, nil
+	}, protocol.WithToken(p.cfg.Token), protocol.WithIncarnation(p.cfg.Cluster), protocol.WithTransfers(cc.Transfers))
+	return err
+}
+
 // memberOf returns for whom the calls of a connection are meant. Requests of the KV service need no check: they
-// name their cluster and group, and any node may serve or redirect them.
-func (p *Pool) memberOf(cc *Conn) protocol.MemberConfig {
+// name their cluster and group, and any node may serve or redirect them. The exception is a bulk connection
+// beside one to a seed with another address: the address of the node may lead elsewhere from here.
+func (p *Pool) memberOf(cc *Conn, seed string) protocol.MemberConfig {
 	return protocol.MemberConfig{
 		Expected: func() protocol.Member { return protocol.Member{Node: cc.to.Load().Node, Cluster: p.cfg.Cluster()} },
 		Unchecked: func(method string) bool {
-			return p.cfg.Cluster == nil || strings.HasPrefix(method, "/"+kvpb.KV_ServiceDesc.ServiceName+"/")
+			untried := cc.bulk == nil && seed != "" && seed != p.cfg.Addr(cc.to.Load().Node)
+			return p.cfg.Cluster == nil || !untried && strings.HasPrefix(method, "/"+kvpb.KV_ServiceDesc.ServiceName+"/")
 		},
 	}
 }
@@ -119,7 +130,7 @@ func (p *Pool) DialError(node string) *store.Error {
 	p.mu.Lock()
 	cc := p.open[Endpoint{Node: node}]
 	p.mu.Unlock()
-	if cc == nil || !cc.tcp || cc.GetState() == connectivity.Ready {
+	if cc == nil || p.cfg.Dial != nil || cc.GetState() == connectivity.Ready {
 		return nil
 	}
 	if cause := cc.unready.Load(); cause != nil {
@@ -259,10 +270,10 @@ func (p *Pool) Close() {
 	p.mu.Unlock()
 	for _, cc := range open {
 		_ = cc.Close() // fails only if it was closed before
-	}
-	for _, cc := range open {
-		cc.opening <- struct{}{} // waits for a caller that is opening a stream; no other can follow
-		cc.running.Wait()
-		<-cc.opening
+		for _, cc := range []*Conn{cc, cc.bulk} {
+			cc.opening <- struct{}{} // waits for a caller that is opening a stream; no other can follow
+			cc.running.Wait()
+			<-cc.opening
+		}
 	}
 }

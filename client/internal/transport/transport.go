@@ -2,7 +2,7 @@
 // chooses nodes nor repeats requests.
 //
 // A [Transport] is one of three. [Pool] sends small requests on a stream that each connection shares,
-// and large ones as unary calls. [Local] calls the node in whose process the client runs. [Front] hands
+// and large ones on a second connection. [Local] calls the node in whose process the client runs. [Front] hands
 // requests to the client inside a node.
 package transport
 
@@ -56,14 +56,18 @@ const (
 )
 
 // RoundTrip sends the request over the connection to its node.
-func (p *Pool) RoundTrip(ctx context.Context, x *Exchange) (err error) {
+func (p *Pool) RoundTrip(ctx context.Context, x *Exchange) error {
+	return p.roundTrip(ctx, x, (*Conn).sendKV)
+}
+
+func (p *Pool) roundTrip(ctx context.Context, x *Exchange, send sender) (err error) {
 	if err := p.connectFor(ctx, x); err != nil {
 		return err
 	}
 	if x.Send != nil {
 		x.Reach, err = x.Send(ctx, x.Conn)
 	} else {
-		x.Reach, err = x.Conn.exchange(ctx, &x.Wait, x.Request, x.Response)
+		x.Reach, err = x.Conn.exchange(ctx, &x.Wait, x.Request, x.Response, send)
 	}
 	if x.Reach != Answered && x.Wait.Err == nil {
 		x.Wait.Err = ctx.Err()
@@ -82,7 +86,7 @@ func (p *Pool) connectFor(ctx context.Context, x *Exchange) (err error) {
 			return err
 		}
 	}
-	x.Wait.begin(ctx, &x.Conn.Transfers)
+	x.Wait.begin(ctx, x.Conn.Transfers)
 	return nil
 }
 
@@ -90,18 +94,15 @@ func (p *Pool) connectFor(ctx context.Context, x *Exchange) (err error) {
 // context limits such an exchange.
 type Front struct{ Pool *Pool }
 
-func (f Front) RoundTrip(ctx context.Context, x *Exchange) (err error) {
-	method := kvpb.Front_Read_FullMethodName
-	switch x.Request.(type) {
-	case nil:
-		return f.Pool.RoundTrip(ctx, x)
-	case *kvpb.WriteRequest:
-		method = kvpb.Front_Write_FullMethodName
+func (f Front) RoundTrip(ctx context.Context, x *Exchange) error {
+	return f.Pool.roundTrip(ctx, x, (*Conn).sendFront)
+}
+
+func (cc *Conn) sendFront(ctx context.Context, w *Wait, request proto.Message, response Response, _ bool) (Reach, error) {
+	if _, ok := request.(*kvpb.WriteRequest); ok {
+		return cc.exchangeAlone(ctx, w, kvpb.Front_Write_FullMethodName, request, response)
 	}
-	if err = f.Pool.connectFor(ctx, x); err == nil {
-		x.Reach, err = x.Conn.exchangeAlone(ctx, &x.Wait, method, x.Request, x.Response)
-	}
-	return err
+	return cc.exchangeAlone(ctx, w, kvpb.Front_Read_FullMethodName, request, response)
 }
 
 // AsRead replaces Unknown by Unavailable, or by the Canceled or ClusterReplaced that caused it, because

@@ -59,6 +59,15 @@ func (w *Wait) begin(ctx context.Context, transfers *liveconn.Transfers) {
 	}
 }
 
+// postpone gives back time that the exchange has spent on preparing its request.
+func (w *Wait) postpone(d time.Duration) {
+	for _, at := range [...]*time.Time{&w.Until, &w.LateAt} {
+		if !at.IsZero() {
+			*at = at.Add(d)
+		}
+	}
+}
+
 // deadline returns the earlier of Until and the deadline of ctx; zero if there is neither.
 func (w *Wait) deadline(ctx context.Context) time.Time {
 	at, ok := ctx.Deadline()

@@ -421,7 +421,7 @@ type ReadRequest struct {
 	SessionWaitNs int64                  `protobuf:"varint,21,opt,name=session_wait_ns,json=sessionWaitNs,proto3" json:"session_wait_ns,omitempty"` // how long the node may wait for what the token names; 0: until the deadline
 	CountStep     uint32                 `protobuf:"varint,22,opt,name=count_step,json=countStep,proto3" json:"count_step,omitempty"`               // above 0: a count may end early, after at most so many keys, and set next
 	LastPage      bool                   `protobuf:"varint,23,opt,name=last_page,json=lastPage,proto3" json:"last_page,omitempty"`                  // a page with limit items has no next, and the node keeps no view for it
-	PageBytes     uint32                 `protobuf:"varint,24,opt,name=page_bytes,json=pageBytes,proto3" json:"page_bytes,omitempty"`               // above 0: a page ends early at about this size; earlier releases ignore it
+	PageBytes     uint32                 `protobuf:"varint,24,opt,name=page_bytes,json=pageBytes,proto3" json:"page_bytes,omitempty"`               // above 0: a page ends early at about this size, and a larger get fails with TooLarge; earlier releases ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -33,12 +33,13 @@ const (
 // ErrSilent is returned by a connection that was closed because its ping got no response.
 var ErrSilent = errors.New("the connection has become silent")
 
-// Transfers observes the successive connections to one peer. The zero value is ready for use.
+// Transfers observes the connections to one peer. The zero value is ready for use.
 type Transfers struct {
 	// Progress advances when a part of a frame arrives at either end. Heartbeats and other small messages arrive
 	// whole, so they count only while they queue for a slow link.
 	stall.Progress
-	grace atomic.Int64
+	grace    atomic.Int64
+	graceSet stall.Progress
 }
 
 // Active reports whether a transfer is in progress, behind which other messages may be waiting.
@@ -65,8 +66,8 @@ type Conn struct {
 	in scanner
 	// heardAt is when the last byte arrived, and frameAt when the first byte of the current frame did.
 	heardAt, frameAt time.Time
-	// receiptAt is when the last receipt was sent, and pauseAt when the grace was last set.
-	receiptAt, pauseAt time.Time
+	// receiptAt is when the last receipt was sent.
+	receiptAt time.Time
 	// watch is nil at the end that has accepted the connection.
 	watch *watch
 }
@@ -151,9 +152,9 @@ func (c *Conn) arrived(b []byte) {
 		receipt, w.getsReceipts = receipt && w.getsReceipts, receipt || w.getsReceipts // the first one confirms nothing
 		w.wroteAt, w.pinged = time.Time{}, false
 	}
-	if grace := int64(min(pauseFactor*pause, maxGrace)); grace > c.transfers.grace.Load() || now.Sub(c.pauseAt) > pauseMemory {
+	if grace := int64(min(pauseFactor*pause, maxGrace)); grace > c.transfers.grace.Load() || c.transfers.graceSet.Idle(time.Time{}) > pauseMemory {
 		c.transfers.grace.Store(grace)
-		c.pauseAt = now
+		c.transfers.graceSet.Note()
 	}
 	if partial || receipt {
 		c.transfers.Note()

@@ -216,11 +216,14 @@ func (s *server) admit(r *Incoming) error {
 	return nil
 }
 
-// cancel ends the context of a request, if it is still in progress.
+// cancel ends the context of a request, if it is still in progress, or drops its unsent answer.
 func (s *server) cancel(id uint64) {
 	s.mu.Lock()
 	ctx := s.inProgress[id]
 	delete(s.inProgress, id)
+	if i := slices.IndexFunc(s.queue, func(m *message) bool { return m.ID == id }); i >= 0 {
+		s.withdraw(s.queue[i])
+	}
 	s.mu.Unlock()
 	if ctx != nil {
 		ctx.End()
