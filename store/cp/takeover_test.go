@@ -64,3 +64,14 @@ func TestTransferLetsWritesInFlightCommit(t *testing.T) {
 		}
 	})
 }
+
+func TestNewLeaderCanTransferAtOnce(t *testing.T) {
+	onSlowCluster(t, "default timing", 3, func(t *testing.T, c slowCluster) {
+		for i := range 8 {
+			time.Sleep(2 * time.Second)
+			if err := c.leader().replica.Transfer(within(t, time.Second/2), c.follower().name); err != nil {
+				t.Fatalf("transfer %d: %v", i, err)
+			}
+		}
+	})
+}

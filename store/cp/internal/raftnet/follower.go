@@ -26,7 +26,7 @@ const (
 // leader's transport answers requests that would bring nothing new, instead of sending them.
 //
 // A follower begins in stateDirect, and enters stateShared when it confirms the term by a shared heartbeat.
-// It is reset to stateDirect at Raft's first heartbeat of another term, when it answers a shared heartbeat
+// It is reset to stateDirect at Raft's first request of another term, when it answers a shared heartbeat
 // with "does not follow", and when the connection for shared heartbeats begins or ends.
 //
 // In either state a follower is fresh if confirmedAt is recent. That depends on time alone: silence causes
@@ -154,6 +154,10 @@ func (f *follower) reset() {
 func (f *follower) beginAppend(args *raft.AppendEntriesRequest) (resets uint64, changed <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if now := time.Now(); args.Term > f.term { // with long timeouts, Raft's first heartbeat comes seconds later
+		f.reset()
+		f.term, f.wantedAt, f.confirmedAt, f.failures = args.Term, now, now, failures{}
+	}
 	emptyAtMatch := len(args.Entries) == 0 && f.term == args.Term && f.match == positionAfter(args)
 	if f.state == stateShared && emptyAtMatch {
 		return f.resets, f.matchLost.Next()
@@ -251,7 +255,7 @@ func (t *Transport) Shares(member string) bool {
 }
 
 // Answered reports whether a member has answered this leader in a term within the given time, which
-// is extended on slow links. It also returns true if Raft has not sent the member a heartbeat in
+// is extended on slow links. It also returns true if Raft has not sent the member a request in
 // that term yet.
 func (t *Transport) Answered(member string, term uint64, within time.Duration) bool {
 	f, slack := t.followers.get(member), t.mux.peer(member).beats.slack()
