@@ -123,9 +123,9 @@ func (l *Lease) KeepAlive(ctx context.Context, opts ...Option) error {
 // The renewals also stop, and the channel is closed, when ctx ends, when Revoke is called, or when
 // the client is closed. They never resume: grant a new lease and put its keys again.
 //
-// If the lease is not known to be alive, AutoRenew first calls KeepAlive and returns its error.
+// If at most a third of the TTL is known to remain, AutoRenew first calls KeepAlive and returns its error.
 func (l *Lease) AutoRenew(ctx context.Context) (lost <-chan struct{}, err error) {
-	if l.Remaining() == 0 || ctx.Err() != nil || l.k.c.tasks.Closed() { // KeepAlive also reports these endings
+	if l.Remaining() <= l.TTL()/3 || ctx.Err() != nil || l.k.c.tasks.Closed() { // KeepAlive also reports these endings
 		if err := l.KeepAlive(ctx, In(l.k.c.NewSession())); err != nil {
 			return nil, err
 		}

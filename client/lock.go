@@ -243,6 +243,9 @@ func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*q
 	if lease == nil {
 		lease = q.k.granted(key, r, sent, ttl)
 	}
+	if lease.untilRenewal() < 0 { // the put has waited, and the group counts the TTL from when it was applied
+		_ = lease.KeepAlive(ctx, In(q.k.c.NewSession())) // checkHeld reports a lost lease
+	}
 	q.k = lease.k // the place does not outlive its keyspace
 	s := &queuePlace{queue: q, lease: lease, fence: Fence{Key: key, Revision: r.Revision}}
 	s.life, s.leave = q.k.c.whileOpen(tracing.Apart(context.WithoutCancel(ctx)))

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/store"
@@ -327,6 +328,31 @@ func TestLockWithTheShortestTTLIsRenewed(t *testing.T) {
 		case <-time.After(time.Second):
 		}
 		must(t, l.Unlock(t.Context()))
+	})
+}
+
+func TestLockIsHeldAfterItsPutHasWaitedLongerThanTheTTL(t *testing.T) {
+	whole(t, 1, func(t *testing.T, m *localcluster.Memory, ks *client.Keyspace) {
+		const ttl = 2 * time.Second
+		ctx := within(t, time.Minute)
+		must(t, errOf(ks.Put(ctx, "opens the write session", nil)))
+		must(t, m.SetFaults(ctx, []link.Rule{{From: link.Any, To: link.Any, Bandwidth: 100_000}}))
+		var writer sync.WaitGroup
+		defer writer.Wait()
+		writer.Go(func() { _, _ = ks.Put(ctx, "large", make([]byte, 500_000)) })
+		time.Sleep(time.Second)
+		began := time.Now()
+		l, err := ks.Lock(ctx, "job", ttl)
+		must(t, err)
+		if waited := time.Since(began); waited < ttl {
+			t.Errorf("the lock has waited only %v", waited)
+		}
+		select {
+		case <-l.Lost():
+			t.Error("the lock is lost")
+		case <-time.After(3 * ttl):
+		}
+		must(t, l.Unlock(ctx))
 	})
 }
 
