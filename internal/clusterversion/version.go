@@ -44,6 +44,7 @@ const (
 	StoredSizes
 	LeaderZone
 	ProgressReports
+	LeaseExtensions
 )
 
 var table = [...]struct {
@@ -73,6 +74,7 @@ var table = [...]struct {
 	StoredSizes:      {5, "storing the size of each replica"},
 	LeaderZone:       {5, "a preferred zone for the leaders of a keyspace"},
 	ProgressReports:  {6, "progress reports and smaller heartbeats between cp replicas"},
+	LeaseExtensions:  {6, "renewing a lease without waiting for the log"},
 }
 
 // Allows reports whether a cluster of version v may use f.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,9 @@ type janitor struct {
 
 	abandoned atomic.Uint64 // ID of a restore that this leader has given up, or 0
 	gaveUp    chan struct{} // has room for one; filled when abandoned is set
+
+	extended   sync.Map      // its keys are the leases whose last renewal is only in memory
+	unrecorded chan struct{} // has room for one; filled when a lease is added to extended
 }
 
 const (
@@ -33,6 +37,7 @@ const (
 	expireBatch  = 256              // leases or sessions that are ended together
 	sessionSweep = 10 * time.Minute // between two searches for idle sessions
 	maxLeaseTick = time.Minute      // at most between two entries of a leader whose group has leases
+	recordPause  = time.Second / 20 // between two records of the same lease
 )
 
 // chores ends leases that are due, cuts the history and aborts restores, until ctx ends.
@@ -97,6 +102,27 @@ func (j *janitor) expire(ctx context.Context, list []kvstate.Deadline, epoch uin
 		}
 	}
 	return failed
+}
+
+// recordExtensions proposes the renewals that were made in memory, until ctx ends. So followers learn the
+// remaining time, and the leases stay extendable. No lease expires early if such a command is lost.
+func (j *janitor) recordExtensions(ctx context.Context) {
+	defer j.extended.Clear()
+	for sleep.For(ctx, recordPause) == nil {
+		select {
+		case <-j.unrecorded:
+		case <-ctx.Done():
+			return
+		}
+		count := 0
+		for id := range j.extended.Range {
+			j.extended.Delete(id)
+			done := j.proposer.enqueue(&logpb.Command{Op: logpb.Command_OP_KEEP_ALIVE, Lease: id.(uint64), Extendable: true})
+			if count++; count%expireBatch == 1 && done != nil {
+				succeeds(ctx, done) // waits, so that these commands do not fill the queue
+			}
+		}
+	}
 }
 
 // succeeds waits for the result of a command, and reports whether it is no error.

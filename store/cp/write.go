@@ -1,6 +1,7 @@
 package cp
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
@@ -17,7 +19,7 @@ import (
 )
 
 // Write replicates c through the leader, which must be this replica, and returns when a majority
-// has it on disk and it is applied here.
+// has it on disk and it is applied here. Most keep-alives without a request number return earlier: see extendLease.
 //
 // After NotLeader, Overloaded and Unavailable nothing was done. After Unknown the command may be
 // applied. If the request has a number, the same request returns the result. If the group has no room
@@ -34,6 +36,12 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 	began := time.Now()
 	command := commandOf(c)
 	command.Grant = c.Enqueue && r.cfg.Version.Allows(clusterversion.LockLeases)
+	command.Extendable = (command.Grant || c.Op == store.Grant || c.Op == store.KeepAlive) && r.cfg.Version.Allows(clusterversion.LeaseExtensions)
+	if c.Op == store.KeepAlive && command.Extendable && c.Request.Number == 0 {
+		if result, err := r.extendLease(ctx, c.Lease); err != nil || result.TTL > 0 {
+			return result, err
+		}
+	}
 	if err := r.machine.SearchDeletions(ctx, command.Txn.GetIf()); err != nil {
 		return result, err
 	}
@@ -62,6 +70,26 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 		r.addAhead(c, &result)
 	}
 	return result, nil
+}
+
+// extendLease renews a lease in the leader's memory, after a majority has confirmed the term. The result is
+// empty if the renewal must go through the log.
+func (r *Replica) extendLease(ctx context.Context, id uint64) (store.Result, error) {
+	confirmed, err := r.group.ReadIndex(ctx, false)
+	if err != nil {
+		return store.Result{}, cmp.Or[error](r.group.CheckLeader(ctx), &store.Error{Code: store.Unavailable, Msg: "no majority has confirmed the leader", Cause: err})
+	}
+	v, err := r.machine.Await(ctx, func(v *kvstate.View) bool { return v.Index >= confirmed.Index })
+	if err != nil || !r.group.Leads() || r.group.Term() != v.Term || v.Gate == logpb.Gate_GATE_PAUSED {
+		return store.Result{}, err
+	}
+	ttl := r.machine.Expiry().Extend(id, v.Term)
+	if ttl == 0 {
+		return store.Result{}, nil
+	}
+	r.janitor.extended.Store(id, nil)
+	wake.Notify(r.janitor.unrecorded)
+	return store.Result{Revision: v.Revision, Entry: slices.Clone(v.Entry), Deps: v.EncodedDeps, Lease: id, TTL: ttl, Proof: r.proof()}, nil
 }
 
 // addAhead adds to the result of c which key is ahead of the one that c has created. That is read after the

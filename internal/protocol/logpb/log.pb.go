@@ -508,6 +508,7 @@ type Command struct {
 	ManyGroups     bool                   `protobuf:"varint,22,opt,name=many_groups,json=manyGroups,proto3" json:"many_groups,omitempty"` // only the size of the state's deps is limited, not their number of groups
 	Gate           Gate                   `protobuf:"varint,23,opt,name=gate,proto3,enum=dialkv.log.v1.Gate" json:"gate,omitempty"`
 	Import         *Import                `protobuf:"bytes,24,opt,name=import,proto3" json:"import,omitempty"`
+	Extendable     bool                   `protobuf:"varint,25,opt,name=extendable,proto3" json:"extendable,omitempty"` // leaders may renew the lease that it grants or renews in their memory
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -708,6 +709,13 @@ func (x *Command) GetImport() *Import {
 		return x.Import
 	}
 	return nil
+}
+
+func (x *Command) GetExtendable() bool {
+	if x != nil {
+		return x.Extendable
+	}
+	return false
 }
 
 // A batch of keys that a migration copies into a group.
@@ -1464,6 +1472,7 @@ type Lease struct {
 	Own           bool                   `protobuf:"varint,5,opt,name=own,proto3" json:"own,omitempty"`                              // made for the TTL of one key: it ends with its key
 	Owner         string                 `protobuf:"bytes,6,opt,name=owner,proto3" json:"owner,omitempty"`                           // who may use it; empty: whoever knows it
 	RenewedMs     int64                  `protobuf:"varint,7,opt,name=renewed_ms,json=renewedMs,proto3" json:"renewed_ms,omitempty"` // the lease clock at its grant or its last renewal
+	Restarts      uint32                 `protobuf:"varint,8,opt,name=restarts,proto3" json:"restarts,omitempty"`                    // how many new terms will restart its TTL; leaders renew it in memory only while this is positive
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1547,6 +1556,13 @@ func (x *Lease) GetRenewedMs() int64 {
 	return 0
 }
 
+func (x *Lease) GetRestarts() uint32 {
+	if x != nil {
+		return x.Restarts
+	}
+	return 0
+}
+
 // What the state machine keeps of itself, in the same batch as the keys.
 type State struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -1575,6 +1591,7 @@ type State struct {
 	Gate          Gate   `protobuf:"varint,22,opt,name=gate,proto3,enum=dialkv.log.v1.Gate" json:"gate,omitempty"`
 	GateRevision  uint64 `protobuf:"varint,23,opt,name=gate_revision,json=gateRevision,proto3" json:"gate_revision,omitempty"` // of the catalog
 	Imports       uint64 `protobuf:"varint,24,opt,name=imports,proto3" json:"imports,omitempty"`                               // the number of the last one
+	LeaseTerm     uint64 `protobuf:"varint,25,opt,name=lease_term,json=leaseTerm,proto3" json:"lease_term,omitempty"`          // the term of the last command; 0 until the epoch has an extendable lease
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1773,6 +1790,13 @@ func (x *State) GetGateRevision() uint64 {
 func (x *State) GetImports() uint64 {
 	if x != nil {
 		return x.Imports
+	}
+	return 0
+}
+
+func (x *State) GetLeaseTerm() uint64 {
+	if x != nil {
+		return x.LeaseTerm
 	}
 	return 0
 }
@@ -5307,7 +5331,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\tleader_ms\x18\x03 \x01(\x03R\bleaderMs\x12\x1d\n" +
 	"\n" +
 	"elapsed_ms\x18\x04 \x01(\x03R\telapsedMs\x12\x12\n" +
-	"\x04term\x18\x05 \x01(\x04R\x04term\"\xb7\t\n" +
+	"\x04term\x18\x05 \x01(\x04R\x04term\"\xd7\t\n" +
 	"\aCommand\x12)\n" +
 	"\x02op\x18\x01 \x01(\x0e2\x19.dialkv.log.v1.Command.OpR\x02op\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
@@ -5334,7 +5358,10 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\vmany_groups\x18\x16 \x01(\bR\n" +
 	"manyGroups\x12'\n" +
 	"\x04gate\x18\x17 \x01(\x0e2\x13.dialkv.log.v1.GateR\x04gate\x12-\n" +
-	"\x06import\x18\x18 \x01(\v2\x15.dialkv.log.v1.ImportR\x06import\"\xe3\x02\n" +
+	"\x06import\x18\x18 \x01(\v2\x15.dialkv.log.v1.ImportR\x06import\x12\x1e\n" +
+	"\n" +
+	"extendable\x18\x19 \x01(\bR\n" +
+	"extendable\"\xe3\x02\n" +
 	"\x02Op\x12\x12\n" +
 	"\x0eOP_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
@@ -5437,7 +5464,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\breplaced\x18\x05 \x01(\x04R\breplaced\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\x04R\aversion\x12\x14\n" +
 	"\x05lease\x18\a \x01(\x04R\x05lease\x12\x16\n" +
-	"\x06prefix\x18\x0f \x01(\bR\x06prefix\"\xa5\x01\n" +
+	"\x06prefix\x18\x0f \x01(\bR\x06prefix\"\xc1\x01\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\x03R\x05ttlMs\x12\x1a\n" +
@@ -5446,7 +5473,8 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x03own\x18\x05 \x01(\bR\x03own\x12\x14\n" +
 	"\x05owner\x18\x06 \x01(\tR\x05owner\x12\x1d\n" +
 	"\n" +
-	"renewed_ms\x18\a \x01(\x03R\trenewedMs\"\xff\x05\n" +
+	"renewed_ms\x18\a \x01(\x03R\trenewedMs\x12\x1a\n" +
+	"\brestarts\x18\b \x01(\rR\brestarts\"\x9e\x06\n" +
 	"\x05State\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12#\n" +
 	"\rapplied_index\x18\x02 \x01(\x04R\fappliedIndex\x12!\n" +
@@ -5473,7 +5501,9 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\tforced_to\x18\x15 \x01(\x04R\bforcedTo\x12'\n" +
 	"\x04gate\x18\x16 \x01(\x0e2\x13.dialkv.log.v1.GateR\x04gate\x12#\n" +
 	"\rgate_revision\x18\x17 \x01(\x04R\fgateRevision\x12\x18\n" +
-	"\aimports\x18\x18 \x01(\x04R\aimports\"`\n" +
+	"\aimports\x18\x18 \x01(\x04R\aimports\x12\x1d\n" +
+	"\n" +
+	"lease_term\x18\x19 \x01(\x04R\tleaseTerm\"`\n" +
 	"\aSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06lowest\x18\x02 \x01(\x04R\x06lowest\x12\x17\n" +

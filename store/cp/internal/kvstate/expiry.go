@@ -74,16 +74,19 @@ type timer struct {
 	Deadline
 	renewedMS, ttlMS int64 // as in the lease
 	index            int   // in the queue; -1 if it is not there
+	extendable       bool
+	extendedTo       time.Time // the deadline that Extend has promised
 }
 
 // clockReading is the lease clock of the state, and when this replica has applied the entry that set it.
 type clockReading struct {
 	ms, floorMS int64
+	term        uint64 // State.LeaseTerm
 	at          time.Time
 }
 
 func readClock(s *state) clockReading {
-	return clockReading{s.meta.LeaseClockMs, s.meta.LeaseFloorMs, time.Now()}
+	return clockReading{s.meta.LeaseClockMs, s.meta.LeaseFloorMs, s.meta.LeaseTerm, time.Now()}
 }
 
 // left returns a TTL, less the time that the lease clock has counted since the renewal and the time since
@@ -150,8 +153,11 @@ func (k *Expiry) shorten(s *state) {
 
 // add adds or replaces the timer of a lease.
 func (k *Expiry) add(l *logpb.Lease, left time.Duration) {
+	t := &timer{Deadline: Deadline{l.Id, l.Renewals, time.Now().Add(left)}, renewedMS: l.RenewedMs, ttlMS: l.TtlMs, extendable: l.Restarts > 0}
+	if old := k.timers[l.Id]; old != nil {
+		t.extendedTo, t.at = old.extendedTo, t.at.Add(max(0, old.extendedTo.Sub(t.at)))
+	}
 	k.remove(l.Id)
-	t := &timer{Deadline: Deadline{l.Id, l.Renewals, time.Now().Add(left)}, renewedMS: l.RenewedMs, ttlMS: l.TtlMs}
 	k.timers[l.Id] = t
 	heap.Push(&k.queue, t)
 	if t.index == 0 {
@@ -164,6 +170,21 @@ func (k *Expiry) remove(id uint64) {
 		heap.Remove(&k.queue, t.index)
 	}
 	delete(k.timers, id)
+}
+
+// Extend restarts the TTL of a lease at this replica, which must be the leader of the term, and returns the TTL.
+// It returns 0 if the next term would not restart the lease, or if the lease is due, so that its expiry may be proposed.
+func (k *Expiry) Extend(id, term uint64) time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	t, now := k.timers[id], time.Now()
+	if t == nil || !t.extendable || k.clock.term != term || !t.at.After(now) {
+		return 0
+	}
+	ttl := time.Duration(t.ttlMS) * time.Millisecond
+	t.at, t.extendedTo = now.Add(ttl), now.Add(ttl)
+	heap.Fix(&k.queue, t.index)
+	return ttl
 }
 
 // UntilNext returns the time until the next lease is due, or an hour if there is none.
@@ -221,7 +242,7 @@ func (k *Expiry) Lookup(id uint64) (left time.Duration, ok bool) {
 	if t == nil {
 		return 0, false
 	}
-	return max(0, min(time.Until(t.at), k.clock.left(t.renewedMS, t.ttlMS))), true
+	return max(0, time.Until(t.extendedTo), min(time.Until(t.at), k.clock.left(t.renewedMS, t.ttlMS))), true
 }
 
 // SetRemaining adds the remaining time to those items of a view that have a value and a lease.

@@ -13,6 +13,9 @@ import (
 const (
 	maxLeases    = 1 << 20 // in one group, including those of keys with a TTL
 	maxLeaseKeys = 4096    // attached to one lease, since they are deleted together
+
+	// maxExtendableMS is the longest TTL that a leader renews in memory. A longer one can wait for the log.
+	maxExtendableMS = 5 * 60 * 1000
 )
 
 // attachment is a row of the index from leases to keys.
@@ -68,6 +71,7 @@ func (t *tx) grant(c *logpb.Command) *logpb.Answer {
 		return refused
 	}
 	l := t.newLease(t.nextRevision(), c.TtlMs, c.Owner)
+	t.allowExtension(l, c)
 	return &logpb.Answer{Revision: l.Id, Lease: l.Id, TtlMs: l.TtlMs}
 }
 
@@ -86,10 +90,33 @@ func (t *tx) keepAlive(c *logpb.Command) *logpb.Answer {
 	if l == nil {
 		return noLease(c.Lease)
 	}
+	t.renew(l)
+	t.allowExtension(l, c)
+	return &logpb.Answer{Revision: t.s.meta.Revision, Lease: l.Id, TtlMs: l.TtlMs}
+}
+
+func (t *tx) renew(l *logpb.Lease) {
 	l.Renewals++
 	l.RenewedMs = t.s.meta.LeaseClockMs
 	t.leases[l.Id] = true
-	return &logpb.Answer{Revision: t.s.meta.Revision, Lease: l.Id, TtlMs: l.TtlMs}
+}
+
+// allowExtension lets this leader and the next one renew a lease in memory, if c asks for that.
+func (t *tx) allowExtension(l *logpb.Lease, c *logpb.Command) {
+	if c.Extendable && l.TtlMs <= maxExtendableMS {
+		l.Restarts, t.s.meta.LeaseTerm = 2, t.s.meta.AppliedTerm
+	}
+}
+
+// restartLeases renews the leases that the previous leader may have extended. It precedes the first command of a term.
+func (t *tx) restartLeases(term uint64) {
+	t.s.meta.LeaseTerm = term
+	for _, l := range t.s.leases {
+		if l.Restarts > 0 {
+			l.Restarts--
+			t.renew(l)
+		}
+	}
 }
 
 func (t *tx) revoke(c *logpb.Command) *logpb.Answer {

@@ -113,6 +113,9 @@ func (m *Machine) apply(entries []raftgroup.Entry) ([]any, error) {
 		if err != nil {
 			return nil, err
 		}
+		if entry.Proposed && s.meta.LeaseTerm != 0 && s.meta.LeaseTerm != entry.Term {
+			tx.restartLeases(entry.Term)
+		}
 		if c := batch.GetCommands(); len(c) == 1 && NeedsOwnEntry(c[0]) {
 			// The command works on the rows themselves, so the earlier entries are committed first.
 			changes = append(changes, tx.changes...)

@@ -66,6 +66,7 @@ func (t *tx) writeKey(c *logpb.Command, v value) *logpb.Answer {
 	answer := answerOf(w.write(c, was, v))
 	if c.Grant && w.made != nil {
 		w.made.Own = false
+		t.allowExtension(w.made, c)
 	}
 	answer.Lease, answer.TtlMs = w.made.GetId(), w.made.GetTtlMs()
 	return answer
