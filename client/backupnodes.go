@@ -10,7 +10,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
@@ -83,47 +85,87 @@ func isActive(ctx context.Context, cc *transport.Conn, group store.GroupID) bool
 	return slices.ContainsFunc(status.GetReplicas(), func(r *kvpb.ReplicaStatus) bool { return r.GetActive() && r.GetGroup() == group.String() })
 }
 
-// run makes the patient call of a step. It returns NoSuchKeyspace if the keyspace was deleted.
-func (b *backupNodes) run(ctx context.Context, s backupStep) error {
-	k := &call{operation: operation{
-		c: b.c, op: b.op, keyspace: b.c.router.Current(s.keyspace), group: store.GroupID{Keyspace: s.keyspace.ID, Shard: s.shard},
-		repeatable: s.repeatable, patient: true,
-	}}
-	k.pick = func([]string) []string { return b.order(k.keyspace, k.group, s.leader) }
-	outdated := make(map[string]bool)
-	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
-		ctx, stop := context.WithCancelCause(ctx)
-		defer stop(nil)
-		progress := new(stall.Progress)
-		w := watchdog{progress.AfterFunc(backupSilence, func() { stop(errStalled) })}
-		defer w.timer.Stop()
-		if s.replicates {
-			began, group := time.Now(), k.group
-			go noteWhile(ctx, progress, func() bool { return cc.Transfers.Delays(began) })
-			go noteWhile(ctx, progress, func() bool { return isActive(ctx, cc, group) })
+// run asks the members of the step's group in rounds, until one serves it or all have failed for backupPatience. It
+// returns NoSuchKeyspace if the keyspace was deleted. A backup has one request in progress, so it needs no retry budget.
+func (b *backupNodes) run(ctx context.Context, s backupStep) (err error) {
+	c, began := b.c, time.Now()
+	defer func() { notify(c.cfg.Observe.Call, CallEvent{b.op, s.keyspace.Name, 0, time.Since(began), err}) }()
+	k := &call{operation: operation{c: c, op: b.op, group: store.GroupID{Keyspace: s.keyspace.ID, Shard: s.shard}, repeatable: s.repeatable}}
+	k.progress.last = errNoMembers
+	done := b.round(ctx, k, s, false)
+	for end := time.Now().Add(backupPatience); !done && time.Now().Before(end) && c.pause(ctx, backupPause) == nil; {
+		if !c.refresh(ctx, k.keyspace) {
+			return &store.Error{Code: store.NoSuchKeyspace, Op: b.op, Keyspace: k.keyspace.Name, Msg: "the keyspace " + k.keyspace.Name + " was deleted"}
 		}
-		err := s.send(ctx, cc, w, k.route.rounds > 1)
-		switch e := store.AsError(err); {
-		case e == nil:
-			delete(b.failed, k.Node)
-			return transport.Answered, nil
-		case e.Code == store.NotLeader:
-			return transport.Answered, err
-		case context.Cause(ctx) == errStalled:
-			b.failed[k.Node] = time.Now()
-			return transport.Unanswered, errStalled
-		case e.Code == store.Unsupported && e.Node == "": // from gRPC, and not from a handler
-			outdated[k.Node] = true
-			err = outdatedError(k.Node, len(outdated) >= len(k.route.nodes))
-		}
-		b.failed[k.Node] = time.Now()
-		return reachOf(err), err
+		done = b.round(ctx, k, s, true)
 	}
-	return k.run(ctx)
+	if k.progress.last == nil {
+		return nil
+	}
+	k.progress.last = k.explainUnreachable(k.progress.last)
+	k.keyspace.Name, k.group = "", store.GroupID{} // the group may be that of the catalog, so the caller names the keyspace
+	return c.forCaller(ctx, k.progress.outcome(&k.operation, k.Node))
+}
+
+// round asks each member once, and a named leader next. It reports whether the step is over. k has the result.
+func (b *backupNodes) round(ctx context.Context, k *call, s backupStep, again bool) (done bool) {
+	r, outdated := &k.route, 0
+	k.keyspace = b.c.router.Current(s.keyspace)
+	if (again || s.repeatable != anywhere) && b.c.wasMigrated(k.keyspace) {
+		k.progress.last = migrated()
+		return true
+	}
+	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
+		return s.attempt(ctx, cc, k.group, again)
+	}
+	for r.nodes, r.tried = b.order(k.keyspace, k.group, s.leader), 0; r.tried < len(r.nodes); {
+		k.Node, r.tried, k.attempts, k.began = r.nodes[r.tried], r.tried+1, k.attempts+1, time.Now()
+		k.Reach, k.Wait = transport.Unsent, transport.Wait{Until: k.began.Add(backupConnect)} // only connecting obeys it
+		inner, span := k.traceAttempt(ctx)
+		err := b.c.transport.RoundTrip(inner, &k.Exchange)
+		tracing.End(span, err)
+		notify(b.c.cfg.Observe.Attempt, AttemptEvent{k.op, k.keyspace.Name, k.Node, k.failureOf(err), time.Since(k.began)})
+		e := store.AsError(err)
+		if e == nil {
+			delete(b.failed, k.Node)
+			k.progress.last = nil
+			return true
+		}
+		if e.Code == store.Unsupported && e.Node == "" { // from gRPC, and not from a handler
+			outdated++
+			e = outdatedError(k.Node, outdated >= len(r.nodes))
+		}
+		if e.Code != store.NotLeader {
+			b.failed[k.Node] = time.Now()
+		}
+		if k.progress = k.progress.after(&k.operation, k.Reach, e); !e.Retryable() || k.progress.maybeApplied || ctx.Err() != nil {
+			return true
+		}
+		k.learn(ctx)
+	}
+	return false
+}
+
+// attempt sends the request of the step to one node, and cancels it if the node is silent.
+func (s backupStep) attempt(ctx context.Context, cc *transport.Conn, group store.GroupID, again bool) (transport.Reach, error) {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	progress, began := new(stall.Progress), time.Now()
+	w := watchdog{progress.AfterFunc(backupSilence, func() { stop(errStalled) })}
+	defer w.timer.Stop()
+	if s.replicates {
+		go noteWhile(ctx, progress, func() bool { return cc.Transfers.Delays(began) })
+		go noteWhile(ctx, progress, func() bool { return isActive(ctx, cc, group) })
+	}
+	err := s.send(ctx, cc, w, again)
+	if err != nil && context.Cause(ctx) == errStalled {
+		return transport.Unanswered, errStalled
+	}
+	return reachOf(err), err
 }
 
 // outdatedError returns the error of a node without backups. It ends the step only if all members are such nodes.
-func outdatedError(node string, all bool) error {
+func outdatedError(node string, all bool) *store.Error {
 	e := &store.Error{Code: store.Unavailable, Msg: node + " runs an earlier release, which has no backups", Try: "again when all nodes are upgraded"}
 	if all {
 		e.Code = store.Unsupported
@@ -139,7 +181,7 @@ func (b *backupNodes) order(ks shard.Keyspace, group store.GroupID, leaderFirst 
 	members = slices.Concat(members[first:], members[:first])
 	rank := func(node string) int {
 		switch {
-		case b.c.router.Node(node).Silent():
+		case b.c.router.Rank(node) != health.Good:
 			return 2
 		case (node == leader) != leaderFirst:
 			return 1

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -57,7 +58,6 @@ type operation struct {
 	hosts         *route.Hosts                  // nodes that have served such calls where others could not; nil: every node can
 	sessionWait   time.Duration                 // limits the wait for what the session has seen, at all nodes together; 0: no limit
 	hedge         bool                          // another call does the same: this one makes one attempt
-	patient       bool                          // a step of a backup: it asks the members in rounds, until backupPatience has passed
 	ordered       *ownSession                   // of a cp write that is sent with the whole own session, until it gives up the order
 	end           func(error)                   // called with the outcome, also if an Observer panics; nil: nothing
 }
@@ -140,11 +140,9 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 	k.began = time.Now()
 	k.since, k.Conn, k.Reach = k.began, nil, transport.Unsent
 	k.Wait = transport.Wait{Policy: k, Until: health.AttemptDeadline(ctx, k.began)}
-	if k.patient {
-		k.Wait.Until = k.began.Add(backupConnect) // only connecting obeys it
-	}
 	need := k.need()
-	k.noMajority = need.Majority && k.permit.Node.Evidence(need, k.began) == health.Unable
+	k.permit.Class, k.permit.Began = need.Class, k.began
+	k.noMajority = need.Class&health.Majority != 0 && k.permit.Node.Standing(need, k.began).Rank == health.Unable
 	err := k.askWithEvidence(inner)
 	tracing.End(span, err)
 	if err == nil {
@@ -157,7 +155,6 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 		deadline.Renew(ctx)
 		k.retryUntil, _ = ctx.Deadline()
 	}
-	k.permit.Began = k.began
 	k.permit.Done(k.verdict(err))
 	if told := k.c.cfg.Observe.Attempt; told != nil {
 		told(AttemptEvent{k.op, k.keyspace.Name, k.Node, k.failureOf(err), time.Since(k.began)})
@@ -183,9 +180,6 @@ func (k *call) next(ctx context.Context, f failure) decision {
 	f.ended, f.timeLeft = ctx.Err() != nil || k.c.pool.Closed(), math.MaxInt64
 	if !k.retryUntil.IsZero() {
 		f.timeLeft = time.Until(k.retryUntil)
-	}
-	if k.patient {
-		f.attemptsLeft = k.route.rounds == 1 || time.Since(k.route.repeatedAt) < backupPatience
 	}
 	if f.stage == awaitingTurn {
 		return k.decide(f)
@@ -287,16 +281,14 @@ func (k *call) waitAtNode() time.Duration {
 func (k *call) verdict(err error) health.Verdict {
 	came, ended := k.Reach, k.Wait.Err
 	switch {
-	case err != nil && k.noMajority && came != transport.Unsent:
-		return health.Excused // the node still serves calls that need no majority
-	case came == transport.Answered && err != nil && store.AsError(err).Code == store.Unavailable && !errors.Is(err, keycopy.Paused):
-		// The node is alive, but each call that begins there needs a retry.
-		if k.keyspace.Mode == store.CP {
-			return health.NoQuorum
-		}
-		return health.Refused
+	case err != nil && k.noMajority && came != transport.Unsent, k.slowLeader():
+		return health.Excused // the node still serves other calls
+	case came == transport.Answered && err != nil && k.blamesNode(store.AsError(err)):
+		return health.Failed
 	case came == transport.Answered:
 		return health.Answered
+	case k.leftLeader():
+		return health.None
 	case ended == errSilent && k.hosts == nil:
 		return health.TimedOut
 	case ended == errSilent:
@@ -305,10 +297,27 @@ func (k *call) verdict(err error) health.Verdict {
 		return health.CallerLeft
 	case errors.Is(ended, context.Canceled) || came == transport.Unsent && !store.AsError(err).Retryable():
 		return health.None
-	case k.slowLeader():
-		return health.None
 	}
 	return health.VerdictOf(ended, k.began)
+}
+
+// blamesNode reports whether an error response suggests that another node would serve such calls better. That includes
+// an ap write that had enough time and did not finish, unless it needs all replicas.
+func (k *call) blamesNode(err *store.Error) bool {
+	if r, ok := k.Request.(*kvpb.WriteRequest); ok && k.bindsToNode() && err.MaybeApplied() {
+		return time.Since(k.began) >= health.MinWait && !k.c.isLocal(k.Node) && cmp.Or(r.GetW(), k.keyspace.W.String()) != store.WAll.String()
+	}
+	return err.Code == store.Unavailable && !errors.Is(err, keycopy.Paused)
+}
+
+// leftLeader reports whether the caller stopped waiting for a leader that has shown no sign of silence. A ping then
+// decides about its rank.
+func (k *call) leftLeader() bool {
+	w := &k.Wait
+	if k.Reach != transport.Unanswered || !k.awaitsQuorum() || w.Err == nil || k.c.router.Rank(k.Node) == health.Silent {
+		return false
+	}
+	return time.Now().Before(w.Until) || time.Since(k.began) < health.MinWait || w.InTransit() || k.waitsForBusyNode()
 }
 
 // slowLeader reports whether an attempt without an answer went to a leader that has answered other

@@ -196,14 +196,13 @@ type Client struct {
 	close     sync.Once
 	replaced  atomic.Pointer[store.Error] // ClusterReplaced, once that has ended the client
 
-	session      atomic.Pointer[Session] // of calls that name no other
-	turns        turns                   // for Update
-	marks        marks                   // for mirrors
-	seen         seen                    // for LastSeen
-	absent       absentReads
-	sampling     atomic.Int32              // staleness samples in progress
-	ownRefusedAt atomic.Pointer[time.Time] // when local last refused a read that needs no quorum; nil: never
-	switchedAt   atomic.Pointer[time.Time] // when a call last moved to the new groups of a migration; nil: never
+	session    atomic.Pointer[Session] // of calls that name no other
+	turns      turns                   // for Update
+	marks      marks                   // for mirrors
+	seen       seen                    // for LastSeen
+	absent     absentReads
+	sampling   atomic.Int32              // staleness samples in progress
+	switchedAt atomic.Pointer[time.Time] // when a call last moved to the new groups of a migration; nil: never
 }
 
 // Open returns a client. It does not wait: the first call contacts the seeds. Until Close the client

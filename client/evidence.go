@@ -8,6 +8,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -17,10 +18,38 @@ import (
 // the evidence that is missing. Only a call that can be repeated at another node may act on a guess, which saves a
 // round trip while nothing is wrong.
 
+// smallValue is the size up to which a write is likely to pass a link with a wrong MTU.
+const smallValue = 1000
+
 // need returns what the call needs of a node.
 func (k *call) need() health.Need {
-	majority := k.needsLeader || k.needsAcks && !mutant.StayAtIsolatedNode || k.level == store.Strong || k.level == store.Quorum
-	return health.Need{Majority: majority, Group: k.group, Since: k.route.failedAt}
+	need := health.Need{Group: k.group, Since: k.route.failedAt}
+	if k.keyspace.Mode == store.CP {
+		need.Class |= health.CP
+	}
+	if k.needsLeader || k.needsAcks && !mutant.StayAtIsolatedNode || k.level == store.Strong || k.level == store.Quorum {
+		need.Class |= health.Majority
+	}
+	if k.bindsToNode() {
+		need.Class |= health.Binds
+		if r, _ := k.Request.(*kvpb.WriteRequest); len(r.GetValue()) > smallValue {
+			need.Class |= health.Large
+		}
+	}
+	return need
+}
+
+// trustingNeed is need, with all that the call may assume without evidence.
+func (k *call) trustingNeed() health.Need {
+	need := k.need()
+	need.MayGuess = k.attempts == 0
+	if k.prefersLeader {
+		need.Leader = k.c.router.Leader(k.group)
+	}
+	if k.c.local != nil {
+		need.Own = k.c.local.Node()
+	}
+	return need
 }
 
 // bindsToNode reports whether the call cannot move to another node once it was sent.
@@ -30,18 +59,18 @@ func (op *operation) bindsToNode() bool {
 
 // skipsEvidence reports whether the call follows its route without pings.
 func (k *call) skipsEvidence() bool {
-	return k.patient || k.hedge || k.progress.onlySameNode(&k.operation) ||
+	return k.hedge || k.progress.onlySameNode(&k.operation) ||
 		mutant.RetryAcrossPartition && k.repeatable == atSameNode && !k.needsAcks
 }
 
 // isLocal reports whether this is the own client of the node.
 func (c *Client) isLocal(node string) bool { return c.local != nil && c.local.Node() == node }
 
-// steer makes the best of the untried nodes the next of the route. It returns false if none of them is reachable,
-// and the call should rather return to a node that is.
+// steer makes the first untried node that is ready, or that a ping shows to be able, the next of the route. It returns
+// false if none of them is reachable, and the call should rather return to a node that is.
 func (k *call) steer(ctx context.Context) bool {
 	r, router := &k.route, k.c.router
-	if k.skipsEvidence() || len(r.nodes) == 1 || k.trusts(r.nodes[r.tried]) {
+	if k.skipsEvidence() || len(r.nodes) == 1 || router.Standing(r.nodes[r.tried], k.trustingNeed()).Ready {
 		return true
 	}
 	if k.attempts > 0 {
@@ -56,29 +85,11 @@ func (k *call) steer(ctx context.Context) bool {
 		return !reachable
 	}
 	// The pings may have revealed the leader.
-	if leader := router.Leader(k.group); k.prefersLeader && slices.Contains(r.nodes[r.tried:], leader) && !router.Node(leader).Silent() {
+	if leader := router.Leader(k.group); k.prefersLeader && slices.Contains(r.nodes[r.tried:], leader) && router.Rank(leader) != health.Silent {
 		node = leader
 	}
 	r.goTo(node)
 	return true
-}
-
-// trusts reports whether the next attempt goes to the node without a look at the others.
-func (k *call) trusts(node string) bool {
-	if k.c.isLocal(node) || k.prefersLeader && k.c.router.Leader(k.group) == node {
-		return true
-	}
-	n, need, now := k.c.router.Node(node), k.need(), time.Now()
-	e := n.Evidence(need, now)
-	if k.needsAcks && e == health.Able && n.Evidence(need, now.Add(health.MinWait)).Expired() {
-		k.c.discovery.Ping(node) // so that steady writes never wait for one
-	}
-	return e == health.Able || e == health.WasAble && k.attempts == 0 && (!k.bindsToNode() || k.presumesReachable(n, now))
-}
-
-// presumesReachable reports whether the call is a w=local write that need not wait for a ping of the node.
-func (k *call) presumesReachable(n *health.Node, now time.Time) bool {
-	return k.repeatable == atSameNode && !k.needsAcks && k.route.failedAt.IsZero() && n.PresumedReachable(now)
 }
 
 // halfOfTimeLeft returns half of the time until the deadline of ctx, but at most limit.
@@ -95,19 +106,25 @@ func (k *call) find(ctx context.Context, nodes []string, need health.Need) (node
 }
 
 // askWithEvidence is ask, with a precaution if the node has not responded recently. A call that binds to the node
-// is sent only after the node has answered a ping, unless presumesReachable holds. Any other is sent at once, and
+// is sent only after the node has answered a ping, unless the node is ready. Any other is sent at once, and
 // pings the members if it is late, so that its next attempt knows where to go.
 func (k *call) askWithEvidence(ctx context.Context) error {
-	if k.skipsEvidence() || k.c.isLocal(k.Node) || k.permit.Node.Evidence(health.Need{Since: k.route.failedAt}, k.began) == health.Able {
+	if k.skipsEvidence() || k.c.isLocal(k.Node) {
 		return k.ask(ctx)
 	}
-	discovery := k.c.discovery
+	n, need, discovery := k.permit.Node, k.need(), k.c.discovery
+	if n.Standing(health.Need{Since: need.Since}, k.began).Able() {
+		if k.needsAcks && !n.Standing(need, k.began.Add(health.MinWait)).Current {
+			discovery.Ping(k.Node) // so that steady writes never wait for one
+		}
+		return k.ask(ctx)
+	}
 	if !k.bindsToNode() {
-		nodes, need := slices.Clone(k.route.nodes[k.route.tried:]), k.need()
+		nodes := slices.Clone(k.route.nodes[k.route.tried:])
 		defer time.AfterFunc(health.MinWait, func() { discovery.PingExpired(nodes, need) }).Stop()
 		return k.ask(ctx)
 	}
-	if k.presumesReachable(k.permit.Node, k.began) {
+	if n.Standing(health.Need{Class: need.Class, Since: need.Since, MayGuess: k.attempts == 1}, k.began).Ready {
 		discovery.Ping(k.Node) // for the next writes
 		return k.ask(ctx)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -71,4 +73,70 @@ func TestOneSeedAmongSilentOnesIsEnough(t *testing.T) {
 			must(t, err)
 		}
 	})
+}
+
+// failingWrite returns a handler that fails with err after a delay, whatever its deadline is.
+func failingWrite(after time.Duration, err error) func() (store.Result, error) {
+	return func() (store.Result, error) { time.Sleep(after); return store.Result{}, err }
+}
+
+func TestBusyLeaderKeepsItsRank(t *testing.T) {
+	for name, fail := range map[string]func() (store.Result, error){
+		"unavailable": failingWrite(90*time.Millisecond, store.Unavailable),
+		"overloaded":  failingWrite(0, &store.Error{Code: store.Overloaded, RetryAfter: time.Second}),
+		"no response": failingWrite(time.Second, store.Unknown),
+	} {
+		world(t, store.CP, func(t *testing.T, w *cluster) {
+			w.led("n2")
+			w.nodes["n2"].write = func(_ context.Context, c store.Command) (store.Result, error) {
+				if c.Key == "late" {
+					return fail()
+				}
+				return store.Result{Revision: 9}, nil
+			}
+			ks, seen := w.near(nil)
+			for range 30 {
+				_, _ = ks.Put(t.Context(), "late", value, client.WithTimeout(100*time.Millisecond))
+			}
+			if got := w.puts(); strings.Count(got, "n2") != 30 || strings.Count(got, "n") != 30 || seen.String() != "" {
+				t.Errorf("%s: puts arrived at %s; circuits: %s", name, got, seen)
+			}
+			time.Sleep(time.Second) // until the handlers have returned
+		})
+	}
+}
+
+// The near node responds to pings and small writes, as behind a link that drops only large packets.
+func TestWritesAvoidANodeThatKeepsFailingThem(t *testing.T) {
+	for name, fail := range map[string]func() (store.Result, error){
+		"not replicated": failingWrite(time.Second, store.NotReplicated),
+		"no response":    failingWrite(2500*time.Millisecond, store.Unknown),
+	} {
+		world(t, store.AP, func(t *testing.T, w *cluster) {
+			w.nodes["n1"].write = func(_ context.Context, c store.Command) (store.Result, error) {
+				if len(c.Value) > 1400 {
+					return fail()
+				}
+				return store.Result{}, nil
+			}
+			ks, _ := w.near(nil)
+			failed := 0
+			for range 60 {
+				var small sync.WaitGroup
+				small.Go(func() {
+					for range 4 {
+						time.Sleep(450 * time.Millisecond)
+						_, _ = ks.Put(t.Context(), "small", value, client.WithW(store.WMajority))
+					}
+				})
+				if _, err := ks.Put(t.Context(), "large", make([]byte, 2000), client.WithW(store.WMajority)); err != nil {
+					failed++
+				}
+				small.Wait()
+			}
+			if failed != 5 { // at the start, and after 5, 10, 20 and 40 s
+				t.Errorf("%s: %d of 60 puts failed, want 5", name, failed)
+			}
+		})
+	}
 }

@@ -76,7 +76,7 @@ type failure struct {
 	leaderKnown bool // the client knows a leader of the group
 
 	untried      bool          // the route has more nodes
-	attemptsLeft bool          // Config.Attempts allows another; for a patient call, backupPatience another round
+	attemptsLeft bool          // Config.Attempts allows another
 	ended        bool          // the context has ended, or the client was closed
 	timeLeft     time.Duration // until the deadline; the largest Duration without one
 	roundTrip    time.Duration // to the node of the attempt
@@ -97,8 +97,6 @@ func decide(op *operation, p progress, f failure) decision {
 	switch {
 	case f.ended, p.maybeApplied && op.repeatable == nowhere:
 		return decision{}
-	case op.patient:
-		return decidePatient(p, f)
 	case f.stage == awaitingTurn:
 		return decision{again: f.wait < f.timeLeft, delay: f.wait}
 	case f.stage == bulkheadFull: // it has waited already
@@ -148,18 +146,6 @@ func decideExchanged(op *operation, p progress, f failure, othersLeft bool) deci
 	return next
 }
 
-// decidePatient is decide for a step of a backup. It asks all members without a pause, and pauses between such
-// rounds. It needs no budget, because a backup has one request in progress.
-func decidePatient(p progress, f failure) decision {
-	switch {
-	case !p.last.Retryable(), !f.untried && !f.attemptsLeft:
-		return decision{}
-	case f.untried:
-		return decision{again: true}
-	}
-	return decision{again: true, delay: backupPause}
-}
-
 // backOff returns next with a delay, or ends the call if the deadline leaves no time for an attempt afterwards.
 func (f failure) backOff(next decision, err *store.Error) decision {
 	next.again, next.delay = true, max(min(f.wait, f.timeLeft/2), err.RetryAfter)
@@ -187,11 +173,7 @@ func (p progress) outcome(op *operation, node string) error {
 		// A replica that refused has given the reason, which says more than that others were silent.
 		e = p.refusal
 	}
-	if op.patient { // its group may be that of the catalog, so the caller names the keyspace
-		e = e.WithCall(op.op, "", store.GroupID{}, node)
-	} else {
-		e = e.WithCall(op.op, op.keyspace.Name, op.group, node)
-	}
+	e = e.WithCall(op.op, op.keyspace.Name, op.group, node)
 	if op.repeatable == anywhere {
 		return transport.AsRead(asUnavailable(e))
 	}

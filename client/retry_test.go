@@ -16,7 +16,6 @@ var (
 	apRead        = operation{keyspace: shard.Keyspace{Mode: store.AP}}
 	apWrite       = operation{keyspace: shard.Keyspace{Mode: store.AP}, repeatable: atSameNode}
 	catalogChange = operation{repeatable: nowhere, needsLeader: true}
-	backupCall    = operation{patient: true}
 	hurriedRead   = operation{sessionWait: time.Second}
 )
 
@@ -104,11 +103,6 @@ func TestDecisionAfterAFailedAttempt(t *testing.T) {
 		{"open circuits", cpRead, attempts{noAnswer}, at(circuitsOpen), freeLater},
 		{"full bulkhead of a read", cpRead, overloaded, at(bulkheadFull), free},
 		{"full bulkhead of a cp write", cpWrite, overloaded, at(bulkheadFull), end},
-		{"backup within a round", backupCall, attempts{noAnswer}, func(f *failure) { f.attemptsLeft = false }, free},
-		{"backup after a round", backupCall, unavailable, lastNode, decision{again: true, delay: backupPause}},
-		{"backup that is refused", backupCall, attempts{answeredWith(store.Denied)}, nil, end},
-		{"backup that may not be repeated", operation{patient: true, repeatable: nowhere}, attempts{noAnswer}, nil, end},
-		{"backup without patience left", backupCall, unavailable, func(f *failure) { f.untried, f.attemptsLeft = false, false }, end},
 	} {
 		f := failure{reach: c.attempts[len(c.attempts)-1].reach, untried: true, attemptsLeft: true, timeLeft: time.Minute, wait: wait}
 		if c.change != nil {

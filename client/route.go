@@ -17,12 +17,13 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
+var errNoMembers = &store.Error{Code: store.Unavailable, Msg: "no node is known to hold the group"}
+
 // routing is where the next attempts go.
 type routing struct {
 	nodes         []string  // that may serve the call, in the order in which they are tried
 	tried         int       // so many of them were tried
 	rounds        int       // how often the route was made
-	repeatedAt    time.Time // when it was made the second time
 	failedAt      time.Time // when a call that binds to its node first failed: the network may have just changed
 	space         [5]string // for nodes, which saves an allocation
 	first         string    // the node that serves the call best, as far as is known; or ""
@@ -48,7 +49,7 @@ func (r *routing) goTo(node string) {
 func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
 	r := &k.route
 	// A call that needs no leader first tries all members, and does so again if one of them has a replica.
-	if r.leaderUnknown && !k.patient && (k.prefersLeader || r.tried == len(r.nodes) && !r.received) {
+	if r.leaderUnknown && (k.prefersLeader || r.tried == len(r.nodes) && !r.received) {
 		if wait := k.seek(ctx); wait > 0 {
 			return failure{stage: awaitingTurn, wait: wait}, false
 		}
@@ -87,16 +88,8 @@ func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
 // topology again.
 func (k *call) plan(ctx context.Context) *store.Error {
 	k.route.rounds++
-	if k.route.rounds == 2 {
-		k.route.repeatedAt = time.Now()
-	}
 	again := k.route.rounds > 1
-	if again && k.patient {
-		if !k.c.refresh(ctx, k.keyspace) {
-			return &store.Error{Code: store.NoSuchKeyspace, Keyspace: k.keyspace.Name, Msg: "the keyspace " + k.keyspace.Name + " was deleted"}
-		}
-		k.keyspace = k.c.router.Current(k.keyspace)
-	} else if again {
+	if again {
 		// If the only replica of a group refuses a call, the group may have just moved.
 		moved := k.Reach == transport.Answered && k.progress.last.Code == store.Unavailable && len(k.keyspace.Members(k.group.Shard)) == 1
 		k.keyspace = k.c.discovery.Renew(ctx, k.keyspace, moved)
@@ -111,33 +104,20 @@ func (k *call) plan(ctx context.Context) *store.Error {
 	case k.hosts != nil:
 		k.route.first = k.hosts.Host(k.group)
 	}
-	k.c.discovery.SurveyIfDue(ctx)
-	route, due, skipped := k.c.router.Order(k.route.space[:0], k.healthMode(), members, k.route.first)
+	k.c.discovery.SurveyIfDue()
+	route, due, skipped := k.c.router.Order(k.route.space[:0], k.trustingNeed(), members, k.route.first)
 	if skipped != nil && !again { // a call counts once
 		skipped.NoteSkipped()
 	}
-	k.c.discovery.Probe(ctx, due)
+	k.c.discovery.Ping(due...)
 	if k.pick != nil {
 		route = k.pick(route)
 	}
 	k.route.nodes, k.route.tried, k.route.received = route, 0, false
 	if len(route) == 0 {
-		return &store.Error{Code: store.Unavailable, Msg: "no node is known to hold the group"}
+		return errNoMembers
 	}
 	return nil
-}
-
-// healthMode returns the mode by which the health of nodes is judged. A node that had no quorum comes
-// last for cp calls. A local read needs no quorum, so a node's own client still sends it to that node,
-// unless the node has refused such a read, too.
-func (k *call) healthMode() store.Mode {
-	if k.c.local == nil || !k.servedLocally() {
-		return k.keyspace.Mode
-	}
-	if at := k.c.ownRefusedAt.Load(); at != nil && time.Since(*at) < health.SuspectFor {
-		return k.keyspace.Mode
-	}
-	return store.AP
 }
 
 // seek makes the leader the next node, or the node to ask for it. If it is not the call's turn to look for the
@@ -172,9 +152,11 @@ func (k *call) learn(ctx context.Context) failure {
 	}
 	switch {
 	case k.progress.failsFast(&k.operation):
-		rest := slices.DeleteFunc(r.nodes[r.tried:], func(node string) bool { return k.c.router.Node(node).Silent() })
+		rest := slices.DeleteFunc(r.nodes[r.tried:], func(node string) bool { return k.c.router.Rank(node) == health.Silent })
 		r.nodes = r.nodes[:r.tried+len(rest)]
 	case f.slowLeader: // it still leads
+	case k.leftLeader():
+		k.c.discovery.PingExpired([]string{k.Node}, health.Need{Since: k.began})
 	case k.Reach != transport.Answered:
 		k.forgetLeader()
 	case err.Code == store.NotLeader:
@@ -184,9 +166,8 @@ func (k *call) learn(ctx context.Context) failure {
 		f.leaderKnown = k.c.router.Leader(k.group) != ""
 	case err.Code == store.Unavailable && err.Reason != keycopy.Paused:
 		k.c.discovery.RenewSoon(ctx)
-		if k.c.isLocal(k.Node) && k.servedLocally() {
-			now := time.Now()
-			k.c.ownRefusedAt.Store(&now) // for healthMode
+		if k.prefersLeader { // a leader keeps its rank, so only a successor can tell that it is more than busy
+			k.c.discovery.PingExpired(r.nodes[r.tried:], k.need())
 		}
 	}
 	return f
@@ -235,9 +216,6 @@ func (k *call) forgetLeader() {
 
 // enter waits for a place in the bulkhead of the attempt. If it returns true, the caller must call exit.
 func (k *call) enter(ctx context.Context) bool {
-	if k.patient {
-		k.places = nil // it would hold the place for as long as its data needs
-	}
 	if k.places == nil || k.places.TryAcquirePermit() {
 		return true
 	}

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -249,7 +250,7 @@ func (c *Client) askAboutSession(ctx context.Context, op, method string, tok *to
 		if c.cfg.At != "" {
 			return []string{c.cfg.At}
 		}
-		if i := slices.Index(route, preferred); i > 0 && !c.router.Node(preferred).Silent() {
+		if i := slices.Index(route, preferred); i > 0 && c.router.Rank(preferred) == health.Good {
 			return slices.Insert(slices.Delete(route, i, i+1), 0, preferred)
 		}
 		return route

@@ -109,12 +109,12 @@ const strongReadCheck = 250 * time.Millisecond
 func (k *call) checkStrongRead() error {
 	router, need, now := k.c.router, k.need(), time.Now()
 	if leader := router.Leader(k.group); slices.Contains(k.route.nodes[k.route.tried:], leader) && !k.Wait.InTransit() {
-		if router.Evidence(leader, need) == health.Able {
+		if router.Standing(leader, need).Able() {
 			return reportedError{&store.Error{Code: store.NotLeader, Node: k.Node, Leader: leader}}
 		}
 		k.c.discovery.PingExpired([]string{leader}, need)
 	}
-	if k.permit.Node.Evidence(need, now) == health.Unable {
+	if k.permit.Node.Standing(need, now).Rank == health.Unable {
 		return reportedError{&store.Error{Code: store.Unavailable, Node: k.Node, Msg: "the node reaches no majority of the group"}}
 	}
 	if !k.permit.Node.PresentSince(now.Add(-strongReadCheck / 2)) {

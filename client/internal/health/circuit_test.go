@@ -10,7 +10,7 @@ import (
 // Otherwise the calls of one group that does not serve would keep the node's other groups unreachable.
 func TestEveryResponseClosesAHalfOpenCircuit(t *testing.T) {
 	for v := None; v <= Excused; v++ {
-		n := New(Breaker{Rate: 0.5, Calls: 1, Window: time.Hour, Open: time.Hour, Probes: 1}, func(_, _ circuitbreaker.State) {})
+		n := New("n1", false, Breaker{Rate: 0.5, Calls: 1, Window: time.Hour, Open: time.Hour, Probes: 1}, func(_, _ circuitbreaker.State) {})
 		n.circuit.breaker.HalfOpen()
 		permit, _ := n.Admit()
 		permit.Done(v)

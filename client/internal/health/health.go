@@ -1,117 +1,33 @@
-// Package health judges the nodes of a cluster by how they answer a client. Each [Node] has a circuit
-// breaker.
-//
-// Only silence counts against a node. A node that refuses is there, and the reason belongs to the
-// call, or to one group.
+// Package health ranks the nodes of a cluster by how they respond to a client. Each [Node] has one record of
+// observations, from which a pure function computes its [Standing] for a call, and a circuit breaker.
 package health
 
 import (
-	"math"
-	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/failsafe-go/failsafe-go/circuitbreaker"
-
-	"github.com/dialkv/dialkv/store"
 )
 
-const (
-	// SuspectFor is how long a node that did not answer comes last.
-	SuspectFor = 5 * time.Second
-	// soleRetry is how long an open circuit stays open for a call that no other node can serve.
-	// A node that is back must not wait for as long as one that others stand in for.
-	soleRetry = 250 * time.Millisecond
-	// never is longer than any circuit is open.
-	never = math.MaxInt64
-	// handover is how long others may still name a leader that is gone. A node that they name
-	// after that leads, and is silent only towards distant clients.
-	handover = time.Second
-)
+// handover is how long others may still name a leader that is gone. A node that they name
+// after that leads, and is silent only towards distant clients.
+const handover = time.Second
 
-// Breaker configures the circuit breaker of a node. client.Breaker describes the fields.
-type Breaker struct {
-	Rate      float64
-	Calls     uint
-	Window    time.Duration
-	Open      time.Duration
-	Probes    uint
-	SlowStart time.Duration
-	Off       bool
-}
-
-// Node is what a client knows of a node by how it answers. It is safe for concurrent use.
+// Node is what a client knows of a node by how it responds. It is safe for concurrent use.
 type Node struct {
-	healthy   atomic.Bool  // Condition returns Healthy: a call needs to look at nothing else
-	roundTrip atomic.Int64 // see RoundTrip
+	notify func(from, to circuitbreaker.State)
 
-	mu          sync.Mutex
-	circuit     circuit
-	contact     contact
-	silentSince time.Time // zero: it has answered since
-	timedOut    bool      // it was silent for long enough to have answered
-	answeredAt  time.Time // when it last answered a call
-	readTimes   readTimes
-	abandonedAt time.Time // when a caller first left without an answer; zero: one came since
-	noQuorumAt  time.Time // when it last could not serve a cp group; zero: long ago
-	probing     bool
+	mu sync.Mutex
+	record
+	circuit    circuit
+	pingPermit Permit
 }
 
-// circuit is the circuit breaker of a node. All but version is guarded by the node's mu.
-type circuit struct {
-	config  Breaker
-	notify  func(from, to circuitbreaker.State)
-	breaker circuitbreaker.CircuitBreaker[any]
-	events  []circuitbreaker.StateChangedEvent // for notify, once mu is free
-	// version holds the state, and above stateBits how often it has changed: an answer to a call
-	// that began in an earlier state says nothing about this one.
-	version   atomic.Uint64
-	openedAt  time.Time
-	closedAt  time.Time // zero: long ago
-	skipped   int       // calls that went elsewhere because the node had timed out
-	skippedAt time.Time // the last of them
-}
-
-const stateBits = 2
-
-// New returns a node of which nothing is known. notify is called when the state of its circuit has
-// changed.
-func New(b Breaker, notify func(from, to circuitbreaker.State)) *Node {
-	n := &Node{circuit: circuit{config: b, notify: notify}}
-	n.healthy.Store(true)
-	n.circuit.breaker = circuitbreaker.NewBuilder[any]().
-		WithFailureRateThreshold(b.Rate, b.Calls, b.Window).
-		WithSuccessThresholdRatio(b.Probes/2+1, b.Probes).
-		WithDelay(b.Open).
-		WithJitterFactor(0.1). // clients do not come back all at once
-		OnStateChanged(n.circuitChanged).Build()
+// New returns a node of which nothing is known. notify is called when the state of its circuit has changed.
+func New(name string, near bool, b Breaker, notify func(from, to circuitbreaker.State)) *Node {
+	n := &Node{notify: notify, record: record{name: name, near: near}}
+	n.circuit.init(b)
 	return n
-}
-
-// circuitChanged is called by the breaker, and so with mu held.
-func (n *Node) circuitChanged(e circuitbreaker.StateChangedEvent) {
-	c, now := &n.circuit, time.Now()
-	c.version.Store((c.version.Load()>>stateBits+1)<<stateBits | uint64(e.NewState))
-	switch e.NewState {
-	case circuitbreaker.OpenState:
-		c.openedAt, c.closedAt = now, time.Time{}
-	case circuitbreaker.ClosedState:
-		c.closedAt = now
-	}
-	n.updateHealthy()
-	c.events = append(c.events, e)
-}
-
-func (c *circuit) state() circuitbreaker.State { return stateIn(c.version.Load()) }
-
-func stateIn(version uint64) circuitbreaker.State {
-	return circuitbreaker.State(version & (1<<stateBits - 1))
-}
-
-// updateHealthy must be called with mu held.
-func (n *Node) updateHealthy() {
-	n.healthy.Store(n.circuit.state() == circuitbreaker.ClosedState && n.silentSince.IsZero() && n.noQuorumAt.IsZero() && n.circuit.closedAt.IsZero())
 }
 
 // unlock frees mu and reports the events that occurred under it.
@@ -120,64 +36,66 @@ func (n *Node) unlock() {
 	n.circuit.events = nil
 	n.mu.Unlock()
 	for _, e := range events {
-		n.circuit.notify(e.OldState, e.NewState)
+		n.notify(e.OldState, e.NewState)
 	}
+}
+
+// Standing ranks the node for a call, by the evidence that is still valid at the given time.
+func (n *Node) Standing(need Need, at time.Time) Standing {
+	n.mu.Lock()
+	defer n.unlock()
+	return rank(&n.record, need, at)
+}
+
+// Assess returns the rank of the node, whether its circuit diverts the call, and whether it is time for a ping that
+// finds out if the node is back.
+func (n *Node) Assess(need Need, now time.Time) (r Rank, diverted, pingDue bool) {
+	n.mu.Lock()
+	defer n.unlock()
+	r = rank(&n.record, need, now).Rank
+	return r, n.circuit.diverts(now), n.mayBeBack(now) || r == Suspect && !now.Before(n.penaltyEnd(need.Class))
+}
+
+// mayBeBack reports whether an open circuit or a silent node was left alone for long enough. mu must be held.
+func (n *Node) mayBeBack(now time.Time) bool {
+	if !n.circuit.closed() {
+		return n.circuit.breaker.RemainingDelay() == 0
+	}
+	return !n.silentAt.IsZero() && !now.Before(n.missed.until)
 }
 
 // Permit is the right to make one attempt, in one state of the circuit. The holder must call Done.
 type Permit struct {
 	Node    *Node // nil: nothing is noted
+	Probe   bool  // the attempt decides about a half-open circuit
 	version uint64
-	Began   time.Time     // set by the holder
-	Took    time.Duration // set by the holder for a read that was answered; zero if it says nothing about others
+
+	// The holder sets these. Took is zero except for a read that the node has served without others.
+	Class Class
+	Began time.Time
+	Took  time.Duration
 }
 
 // Admit returns a permit, or false if the circuit is open.
 func (n *Node) Admit() (Permit, bool) {
-	version := n.circuit.version.Load()
-	if stateIn(version) == circuitbreaker.ClosedState || n.circuit.config.Off {
-		return Permit{Node: n, version: version}, true
-	}
-	return n.probe(soleRetry)
-}
-
-// probe returns one of the permits of a half-open circuit, once it was open for so long.
-func (n *Node) probe(after time.Duration) (Permit, bool) {
 	n.mu.Lock()
 	defer n.unlock()
-	if n.circuit.state() == circuitbreaker.OpenState {
-		if time.Since(n.circuit.openedAt) < after {
-			return Permit{}, false
-		}
-		n.circuit.breaker.HalfOpen()
+	c := &n.circuit
+	if c.state == circuitbreaker.OpenState && time.Since(c.changedAt) >= soleRetry {
+		c.breaker.HalfOpen()
 	}
-	if !n.circuit.breaker.TryAcquirePermit() {
+	return n.permit()
+}
+
+// permit must be called with mu held.
+func (n *Node) permit() (Permit, bool) {
+	if !n.circuit.closed() && !n.circuit.breaker.TryAcquirePermit() {
 		return Permit{}, false
 	}
-	return Permit{Node: n, version: n.circuit.version.Load()}, true
+	return Permit{Node: n, Probe: !n.circuit.closed(), version: n.circuit.version}, true
 }
 
-// IsProbe reports whether the attempt decides about a circuit.
-func (p Permit) IsProbe() bool {
-	return p.Node != nil && stateIn(p.version) == circuitbreaker.HalfOpenState
-}
-
-// Verdict is what an attempt says about its node.
-type Verdict int
-
-const (
-	None          Verdict = iota
-	CallerLeft            // its caller did not wait for the answer
-	Answered              // it answered, whatever the answer was
-	TimedOutEarly         // it did not answer in a time in which it need not have
-	NoQuorum              // it answered that a cp group has no majority on its side
-	TimedOut              // it did not answer
-	Refused               // it answered that its ap replica does not serve
-	Excused               // it failed a call that needs a majority, and had reported that it reaches none
-)
-
-// Done notes the result of the attempt. A probe that was given up has proved nothing, and counts
-// as failed: its permit would be lost.
+// Done notes the result of the attempt.
 func (p Permit) Done(v Verdict) {
 	n := p.Node
 	if n == nil {
@@ -185,77 +103,65 @@ func (p Permit) Done(v Verdict) {
 	}
 	n.mu.Lock()
 	defer n.unlock()
-	now := time.Now()
-	n.contact.note(v, now)
-	switch v {
-	case CallerLeft:
-		n.noteAbandoned(now)
-	case Answered:
-		if now.Sub(p.Began) <= MaxWait {
-			n.contact.promptAt = now
-		}
-		if p.Took > 0 {
-			n.readTimes.note(p.Took)
-		}
-		n.noteAnswer(now)
-	case NoQuorum:
-		n.noteAnswer(now)
-		n.noQuorumAt = now
-	case TimedOutEarly, Refused:
-		n.silentSince, n.timedOut, n.circuit.skipped, n.readTimes = now, false, 0, readTimes{}
-	case TimedOut:
-		n.silentSince, n.timedOut, n.readTimes = now, true, readTimes{} // it may be slow from now on
+	if p.Took > 0 {
+		n.readTimes.note(p.Took)
 	}
-	if n.circuit.version.Load() == p.version && !n.circuit.config.Off {
-		halfOpen := n.circuit.state() == circuitbreaker.HalfOpenState
-		switch {
-		case v == Answered || v == NoQuorum || v == Refused || v == Excused:
-			n.circuit.breaker.RecordSuccess()
-		case v == TimedOut || halfOpen:
-			n.circuit.breaker.RecordFailure()
-			n.circuit.countSkipped()
+	n.circuit.note(n.note(v, p.Class, p.Began, time.Now()), p.version)
+}
+
+// BeginPing returns when the ping in progress began. If mine is set, it is a new one, which the caller must send and
+// end with EndPing.
+func (n *Node) BeginPing() (began time.Time, mine bool) {
+	n.mu.Lock()
+	defer n.unlock()
+	if mine = n.pingBegan.IsZero(); mine {
+		n.pingBegan, n.pingMet, n.pingPermit = time.Now(), false, Permit{}
+		// Calls may ask for many pings of a silent node. The circuit counts the first, and then one in each period.
+		if n.mayBeBack(n.pingBegan) || n.circuit.closed() && n.silentAt.IsZero() {
+			n.pingPermit, _ = n.permit()
 		}
 	}
-	if v != None {
-		n.updateHealthy()
+	return n.pingBegan, mine
+}
+
+// EndPing ends a ping, which has failed unless the node has responded to any request during it. v is TimedOut if
+// such a failure counts for the circuit. EndPing reports whether the circuit needs another probe.
+func (n *Node) EndPing(v Verdict) (again bool) {
+	n.mu.Lock()
+	defer n.unlock()
+	p, now := n.pingPermit, time.Now()
+	if n.pingMet {
+		v = Excused
+	} else if n.pingFailedAt = now; n.silentAt.IsZero() || !now.Before(n.missed.until) {
+		n.silentAt = now
+		n.missed.impose(now, false)
+	}
+	if p.Probe || p.Node != nil && v == TimedOut {
+		n.circuit.note(v, p.version)
+	}
+	if p.Probe && n.circuit.closed() && n.missed.length <= SuspectFor {
+		n.missed.until = time.Time{} // Breaker.Open may be shorter than the penalty
+	}
+	n.pingBegan = time.Time{}
+	return p.Probe && n.circuit.version == p.version
+}
+
+// NoteReport records the response to a topology request. took is negative if it says nothing about the round trip.
+func (n *Node) NoteReport(r Report, began time.Time, took time.Duration) {
+	n.mu.Lock()
+	defer n.unlock()
+	n.report, n.reportedAt = r, time.Now()
+	n.noteResponse(began, n.reportedAt)
+	if took >= 0 {
+		n.roundTrip = max(took, 1)
 	}
 }
 
-// noteAnswer must be called with mu held.
-func (n *Node) noteAnswer(now time.Time) {
-	n.answeredAt, n.silentSince, n.timedOut, n.circuit.skipped, n.abandonedAt = now, time.Time{}, false, 0, time.Time{}
-}
-
-// noteAbandoned notes a caller that did not wait, for example because its hedge has won. One says
-// nothing, but a node that has answered nobody since an earlier one left is silent. Else a hanging
-// node would cost a hedge each time. It must be called with mu held.
-func (n *Node) noteAbandoned(now time.Time) {
-	switch {
-	case n.abandonedAt.IsZero():
-		n.abandonedAt = now
-	case now.Sub(n.abandonedAt) >= MinWait:
-		n.silentSince = now
-	}
-}
-
-// countSkipped counts the skipped calls as failed, after the node was silent before and after
-// them. Otherwise the answers from before it hung would hold the circuit closed for a whole
-// Window, because its silence leaves too few calls to outweigh them.
-func (c *circuit) countSkipped() {
-	if time.Since(c.skippedAt) > c.config.Window {
-		c.skipped = 0 // failures of that time count no more
-	}
-	for ; c.skipped > 0 && c.state() == circuitbreaker.ClosedState; c.skipped-- {
-		c.breaker.RecordFailure()
-	}
-	c.skipped = 0
-}
-
-// NoteSkipped notes a call that goes elsewhere only because the node is silent.
+// NoteSkipped notes a call that goes elsewhere only because of the node's rank.
 func (n *Node) NoteSkipped() {
 	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.timedOut {
+	defer n.unlock()
+	if n.circuit.timedOut {
 		n.circuit.skipped, n.circuit.skippedAt = n.circuit.skipped+1, time.Now()
 	}
 }
@@ -268,143 +174,45 @@ func (n *Node) Close() {
 	n.circuit.breaker.Close()
 }
 
-// Condition says how well a node serves. Calls try nodes in this order.
-type Condition int
-
-const (
-	Healthy    Condition = iota
-	Recovering           // its circuit was closed lately: it gets a growing share of its calls
-	Suspect              // it was silent lately
-	Open                 // its circuit is open: only if no other node can serve
-)
-
-// Healthy reports whether nothing is wrong with the node.
-func (n *Node) Healthy() bool { return n.healthy.Load() }
-
-// Silent reports whether the node has not answered since a call to it failed, or its circuit is not closed.
-func (n *Node) Silent() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return !n.silentSince.IsZero() || n.circuit.state() != circuitbreaker.ClosedState
-}
-
-// Condition returns how well the node serves calls of a mode: on the minority side of a partition it
-// has no quorum for cp groups, and serves its ap groups. If it also returns true, the caller must call
-// Probe or SkipProbe.
-func (n *Node) Condition(mode store.Mode) (c Condition, due bool) {
-	if n.healthy.Load() {
-		return Healthy, false
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	now := time.Now()
-	if n.circuit.state() != circuitbreaker.ClosedState {
-		return Open, n.probeDue(n.circuit.breaker.RemainingDelay() == 0)
-	}
-	if !n.silentSince.IsZero() {
-		return Suspect, n.probeDue(now.Sub(n.silentSince) >= SuspectFor)
-	}
-	if now.Sub(n.noQuorumAt) >= SuspectFor {
-		n.noQuorumAt = time.Time{}
-	} else if mode == store.CP {
-		return Suspect, false
-	}
-	if closedAt := n.circuit.closedAt; !closedAt.IsZero() {
-		if share := float64(now.Sub(closedAt)) / float64(n.circuit.config.SlowStart); share >= 1 {
-			n.circuit.closedAt = time.Time{}
-		} else if rand.Float64() >= share {
-			c = Recovering
-		}
-	}
-	n.updateHealthy()
-	return c, false
-}
-
-// probeDue begins a probe, if it is time for one and none is in progress. It must be called with mu
-// held.
-func (n *Node) probeDue(silentLong bool) bool {
-	due := silentLong && !n.probing
-	n.probing = n.probing || due
-	return due
-}
-
-// SkipProbe ends a probe that was due and is not made.
-func (n *Node) SkipProbe() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.probing = false
-}
-
-// Probe finds out whether a node that was silent, or whose circuit was open, is back. ask sends it a
-// request that every node answers at once.
-func (n *Node) Probe(ask func() Verdict) (back bool) {
-	defer n.SkipProbe()
-	if p := (Permit{Node: n, version: n.circuit.version.Load()}); stateIn(p.version) == circuitbreaker.ClosedState {
-		v := ask()
-		if v == Answered {
-			n.endSilence()
-		} else {
-			p.Done(v)
-		}
-		return v == Answered
-	}
-	for p, ok := n.probe(0); ok && p.IsProbe(); p, ok = n.probe(never) {
-		p.Done(ask())
-	}
-	return n.circuit.state() == circuitbreaker.ClosedState
-}
-
-// endSilence ends the silence of a node. Whether it serves only calls can tell.
-func (n *Node) endSilence() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.silentSince, n.abandonedAt = time.Time{}, time.Time{}
-	n.updateHealthy()
-}
-
 // MayLead reports whether a node that others name as leader is worth a call.
 func (n *Node) MayLead() bool {
 	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.contact.responded || time.Since(n.silentSince) > handover && n.circuit.state() == circuitbreaker.ClosedState
+	defer n.unlock()
+	return n.silentAt.IsZero() || time.Since(n.silentAt) > handover && n.circuit.closed()
 }
 
-// AnsweredSince reports whether the node has answered any call since t.
+// AnsweredSince reports whether the node has responded to any call since t.
 func (n *Node) AnsweredSince(t time.Time) bool {
 	n.mu.Lock()
-	defer n.mu.Unlock()
+	defer n.unlock()
 	return n.answeredAt.After(t)
+}
+
+// PresentSince reports whether the node has sent the topology since t.
+func (n *Node) PresentSince(t time.Time) bool {
+	n.mu.Lock()
+	defer n.unlock()
+	return n.reportedAt.After(t)
 }
 
 // ReadLimit returns how long a read may take before it is late; zero if that is unknown.
 func (n *Node) ReadLimit() time.Duration {
 	n.mu.Lock()
-	defer n.mu.Unlock()
+	defer n.unlock()
 	return n.readTimes.limit()
 }
 
-// minReadLimit is how long a node may always be silent: a collection of garbage or a slow disk is no
-// reason to leave it.
-const minReadLimit = 200 * time.Millisecond
-
-// readTimes estimates how long reads take at a node: the mean and the mean deviation of those before
-// (Jacobson, "Congestion Avoidance and Control", SIGCOMM 1988; RFC 6298).
-type readTimes struct {
-	mean, deviation time.Duration // zero: unknown
+// RoundTrip returns the duration of the node's last topology request, or of a faster call since then. It returns
+// zero before the first such request.
+func (n *Node) RoundTrip() time.Duration {
+	n.mu.Lock()
+	defer n.unlock()
+	return n.roundTrip
 }
 
-func (r *readTimes) note(took time.Duration) {
-	if r.mean == 0 {
-		r.mean, r.deviation = took, took/2
-		return
-	}
-	r.deviation += ((took - r.mean).Abs() - r.deviation) / 4
-	r.mean += (took - r.mean) / 8
-}
-
-func (r *readTimes) limit() time.Duration {
-	if r.mean == 0 {
-		return 0
-	}
-	return max(minReadLimit, r.mean+4*r.deviation)
+// LimitRoundTrip records the duration of a call, which corrects a measurement from a busy moment.
+func (n *Node) LimitRoundTrip(took time.Duration) {
+	n.mu.Lock()
+	defer n.unlock()
+	n.roundTrip = min(n.roundTrip, max(took, 1))
 }

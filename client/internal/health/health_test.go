@@ -14,13 +14,13 @@ var defaults = Breaker{Rate: 0.5, Calls: 10, Window: 10 * time.Second, Open: 5 *
 // broken is a node whose circuit has just opened.
 func broken(t *testing.T) *Node {
 	t.Helper()
-	p := New(defaults, func(_, _ circuitbreaker.State) {})
+	p := New("n1", false, defaults, func(_, _ circuitbreaker.State) {})
 	for range 10 {
 		leave, _ := p.Admit()
 		leave.Done(TimedOut)
 	}
-	if p.circuit.state() != circuitbreaker.OpenState {
-		t.Fatalf("it is %v", p.circuit.state())
+	if p.circuit.state != circuitbreaker.OpenState {
+		t.Fatalf("it is %v", p.circuit.state)
 	}
 	return p
 }
@@ -45,7 +45,7 @@ func TestOpenCircuitIsTriedOnlyFromTimeToTime(t *testing.T) {
 // What was asked before the circuit opened was asked of another time.
 func TestLateAnswersCloseNoCircuit(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
-		p := New(defaults, func(_, _ circuitbreaker.State) {})
+		p := New("n1", false, defaults, func(_, _ circuitbreaker.State) {})
 		var late []Permit
 		for range 5 {
 			leave, _ := p.Admit()
@@ -60,14 +60,14 @@ func TestLateAnswersCloseNoCircuit(t *testing.T) {
 		for _, l := range late {
 			l.Done(Answered)
 		}
-		if !ok || p.circuit.state() != circuitbreaker.HalfOpenState {
-			t.Fatalf("it is %v", p.circuit.state())
+		if !ok || p.circuit.state != circuitbreaker.HalfOpenState {
+			t.Fatalf("it is %v", p.circuit.state)
 		}
 		leave.Done(Answered)
 		leave, ok = p.Admit()
 		leave.Done(Answered)
-		if !ok || p.circuit.state() != circuitbreaker.ClosedState {
-			t.Errorf("after two probes it is %v", p.circuit.state())
+		if !ok || p.circuit.state != circuitbreaker.ClosedState {
+			t.Errorf("after two probes it is %v", p.circuit.state)
 		}
 	})
 }
@@ -81,8 +81,8 @@ func TestProbesThatWereGivenUpAreNotLost(t *testing.T) {
 			two, second := p.Admit()
 			one.Done(None)
 			two.Done(None)
-			if !first || !second || p.circuit.state() != circuitbreaker.OpenState {
-				t.Fatalf("%v, %v: it is %v", first, second, p.circuit.state())
+			if !first || !second || p.circuit.state != circuitbreaker.OpenState {
+				t.Fatalf("%v, %v: it is %v", first, second, p.circuit.state)
 			}
 		}
 	})

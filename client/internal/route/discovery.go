@@ -25,7 +25,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Discovery fetches the topology, measures round trips, and probes silent nodes, and tells its Router
+// Discovery fetches the topology, measures round trips, and pings nodes, and tells its Router
 // the results. It is safe for concurrent use.
 type Discovery struct {
 	router *Router
@@ -58,13 +58,13 @@ func NewDiscovery(
 }
 
 // endpoints returns the nodes, the likeliest first, and the seeds.
-func (d *Discovery) endpoints(ctx context.Context) (nodes, seeds []transport.Endpoint) {
+func (d *Discovery) endpoints() (nodes, seeds []transport.Endpoint) {
 	var names []string
 	for _, n := range d.router.Topology().Nodes {
 		names = append(names, n.Name)
 	}
-	order, due, _ := d.router.Order(nil, store.AP, names, "")
-	d.Probe(ctx, due)
+	order, due, _ := d.router.Order(nil, health.Need{}, names, "")
+	d.Ping(due...)
 	for _, node := range order {
 		nodes = append(nodes, transport.Endpoint{Node: node})
 	}
@@ -105,7 +105,7 @@ func (d *Discovery) Fetch(ctx context.Context, keyspace string) (err error) {
 		}
 	}()
 	r := race{d: d, keyspace: keyspace, err: store.Expired(ctx, "the topology")}
-	nodes, seeds := d.endpoints(ctx)
+	nodes, seeds := d.endpoints()
 	for range rounds {
 		nodes = r.run(ctx, nodes)
 		seeds = r.run(ctx, seeds)
@@ -198,7 +198,7 @@ func (d *Discovery) refresh() {
 	if _, fetched := d.router.lastFetch(); time.Since(fetched) > fresh && d.Fetch(ctx, "") != nil {
 		return // the old topology remains in use
 	}
-	d.SurveyIfDue(ctx)
+	d.SurveyIfDue()
 }
 
 // Renew returns the current state of the keyspace. If the topology is suspect or not fresh, it is fetched
@@ -221,15 +221,13 @@ func (d *Discovery) fetchFrom(ctx context.Context, e transport.Endpoint, keyspac
 	if n := d.router.Node(e.Node); n != nil {
 		m, _ = n.Admit()
 	}
-	began := time.Now()
+	m.Began = time.Now()
 	v, err := d.Ask(ctx, e, keyspace)
-	switch {
-	case v != health.Answered:
-		v = health.VerdictOf(ctx.Err(), began)
-	case !m.IsProbe():
-		v = health.None // a node that knows the topology need not serve calls
+	if v != health.Answered {
+		m.Done(health.VerdictOf(ctx.Err(), m.Began))
+	} else if m.Probe { // a node that knows the topology need not serve calls
+		m.Done(health.Excused)
 	}
-	m.Done(v)
 	return err
 }
 
@@ -264,7 +262,7 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 	}
 	d.takeover.reset()
 	report := health.Report{NotServing: groupSet(response.GetNotServing()), NoMajority: groupSet(response.GetNoMajority())}
-	d.router.noteReport(cmp.Or(e.Node, t.Node), t.Leaders, report, took)
+	d.router.noteReport(cmp.Or(e.Node, t.Node), t.Leaders, report, began, took)
 	if keyspace == "" && !delayed { // with a keyspace the node may have asked others, which takes longer
 		d.router.noteRoundTrip(t.Node, took)
 	}
@@ -312,30 +310,8 @@ func (d *Discovery) noteOtherCluster(e transport.Endpoint, other shard.Topology)
 	}
 }
 
-// Probe finds out in the background whether these nodes, which were silent or whose circuits were
-// open, are back.
-func (d *Discovery) Probe(ctx context.Context, due []string) {
-	for _, node := range due {
-		n := d.router.Node(node)
-		if !d.tasks.TryGo(func() {
-			if !n.Probe(func() health.Verdict { return d.probeOnce(ctx, node) }) {
-				d.RenewSoon(ctx) // it may have left the cluster
-			}
-		}) {
-			n.SkipProbe()
-		}
-	}
-}
-
-func (d *Discovery) probeOnce(ctx context.Context, node string) health.Verdict {
-	ctx, cancel := deadline.WithSoft(context.WithoutCancel(ctx), health.ShortestAttempt(d.router.Node(node).RoundTrip()))
-	defer cancel()
-	v, _ := d.Ask(ctx, transport.Endpoint{Node: node}, "")
-	return v
-}
-
 // SurveyIfDue measures the round trips to the nodes in the background, if it is time for that.
-func (d *Discovery) SurveyIfDue(ctx context.Context) {
+func (d *Discovery) SurveyIfDue() {
 	if !d.router.surveyDue() {
 		return
 	}
@@ -346,11 +322,12 @@ func (d *Discovery) SurveyIfDue(ctx context.Context) {
 			if d.tasks.Closed() {
 				return
 			}
-			said := d.probeOnce(tracing.Apart(ctx), n.Name)
-			if said != health.Answered { // the first request may have taken all its time to connect
-				said = d.probeOnce(tracing.Apart(ctx), n.Name)
+			limit := health.ShortestAttempt(d.router.Node(n.Name).RoundTrip())
+			v := d.ping(n.Name, limit)
+			if v != health.Answered { // the first request may have taken all its time to connect
+				v = d.ping(n.Name, limit)
 			}
-			if said != health.Answered {
+			if v != health.Answered {
 				d.router.noteRoundTrip(n.Name, health.MinWait) // or more
 			}
 		}

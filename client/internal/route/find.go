@@ -23,10 +23,13 @@ func (r *Router) HeadStart(node string) time.Duration {
 	return leastHeadStart
 }
 
-// Evidence returns whether a node meets the need now.
-func (r *Router) Evidence(node string, need health.Need) health.Evidence {
-	return r.Node(node).Evidence(need, time.Now())
+// Standing ranks a node for a call now.
+func (r *Router) Standing(node string, need health.Need) health.Standing {
+	return r.Node(node).Standing(need, time.Now())
 }
+
+// Rank returns the rank of a node for a call that needs only a response.
+func (r *Router) Rank(node string) health.Rank { return r.Standing(node, health.Need{}).Rank }
 
 // Find returns the first of the nodes that meets the need, and true. It pings a node without recent evidence, and
 // all the others once that ping is late. If no node meets the need within the limit, Find returns the first
@@ -41,7 +44,7 @@ func (d *Discovery) Find(ctx context.Context, nodes []string, need health.Need, 
 		}
 		wait := time.Until(end)
 		// A connected majority would share a node with the majority that has reported none.
-		if !c.pending || need.Majority && c.unable > members/2 || wait <= 0 {
+		if !c.pending || need.Class&health.Majority != 0 && c.unable > members/2 || wait <= 0 {
 			return c.reachable, false
 		}
 		if c.headStart > 0 {
@@ -68,19 +71,19 @@ type candidates struct {
 // canvass collects the evidence about the nodes in their order, and starts the pings that are due.
 func (d *Discovery) canvass(nodes []string, need health.Need, mostHeadStart time.Duration) (c candidates) {
 	for _, node := range nodes {
-		switch e := d.router.Evidence(node, need); {
-		case e == health.Able:
+		switch s := d.router.Standing(node, need); {
+		case s.Able():
 			c.able = node
 			return c
-		case e == health.Unable:
+		case s.Rank == health.Unable:
 			if c.unable++; c.reachable == "" {
 				c.reachable = node
 			}
-		case e.Expired() && c.pending:
+		case !s.Current && c.pending:
 			d.Ping(node)
-		case e.Expired():
+		case !s.Current:
 			c.pending = true
-			if c.headStart = min(d.router.HeadStart(node), mostHeadStart) - time.Since(d.Ping(node)); c.headStart > 0 {
+			if c.headStart = min(d.router.HeadStart(node), mostHeadStart) - time.Since(d.startPing(node)); c.headStart > 0 {
 				return c
 			}
 		}
@@ -91,27 +94,45 @@ func (d *Discovery) canvass(nodes []string, need health.Need, mostHeadStart time
 // PingExpired pings those of the nodes about which there is no recent evidence.
 func (d *Discovery) PingExpired(nodes []string, need health.Need) {
 	for _, node := range nodes {
-		if d.router.Evidence(node, need).Expired() {
+		if !d.router.Standing(node, need).Current {
 			d.Ping(node)
 		}
 	}
 }
 
-// Ping asks a node for the topology in the background, unless a ping is in progress. It returns when the ping began.
-func (d *Discovery) Ping(node string) time.Time {
+// Ping asks each node for the topology in the background, unless a ping of it is in progress.
+func (d *Discovery) Ping(nodes ...string) {
+	for _, node := range nodes {
+		d.startPing(node)
+	}
+}
+
+// startPing is Ping for one node. It returns when the ping began.
+func (d *Discovery) startPing(node string) time.Time {
 	n := d.router.Node(node)
 	began, mine := n.BeginPing()
 	if !mine {
 		return began
 	}
-	end := func(silent bool) { n.EndPing(silent); d.pinged.All() }
-	if !d.tasks.TryGo(func() {
-		ctx, cancel := deadline.WithSoft(d.tasks.Context(), health.MaxWait)
-		defer cancel()
-		v, err := d.Ask(ctx, transport.Endpoint{Node: node}, "")
-		end(v != health.Answered && store.AsError(err).Retryable() && !d.tasks.Closed() && !n.AnsweredSince(began))
-	}) {
-		end(false)
+	end := func(v health.Verdict) {
+		if n.EndPing(v) {
+			d.Ping(node)
+		}
+		d.pinged.All()
+	}
+	if !d.tasks.TryGo(func() { end(d.ping(node, health.MaxWait)) }) {
+		end(health.None)
 	}
 	return began
+}
+
+// ping asks a node for the topology, which every node sends at once.
+func (d *Discovery) ping(node string, limit time.Duration) health.Verdict {
+	ctx, cancel := deadline.WithSoft(d.tasks.Context(), limit)
+	defer cancel()
+	v, err := d.Ask(ctx, transport.Endpoint{Node: node}, "")
+	if v != health.Answered && (!store.AsError(err).Retryable() || d.tasks.Closed()) {
+		return health.None
+	}
+	return v
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -102,60 +101,54 @@ func (r *Router) updateDistances() {
 	}
 }
 
-// Order returns the nodes in the order in which a call on a keyspace of the mode tries them: the
-// one given as first, the near one, then the others by distance, and those that do not answer at
-// the end. Among equals it begins at the client's own offset, so that a client stays with one of
-// them. It also returns the nodes that the caller must probe, and the node that would be first if
-// it were not silent, or nil. The nodes are appended to out, which is empty.
-func (r *Router) Order(out []string, mode store.Mode, nodes []string, first string) (_, due []string, skipped *health.Node) {
-	ranks := make([]int, 0, 8)
-	best, silent := math.MaxInt, (*nodeState)(nil) // the node that would come first if it were not silent
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for i := range nodes {
-		node := nodes[(r.offset+i)%len(nodes)]
-		p := r.state(node)
-		s, probe := p.Condition(mode)
-		if probe {
-			due = append(due, node)
-		}
-		rank := r.rank(p, first, s)
-		if s == health.Suspect {
-			if would := r.rank(p, first, health.Healthy); would < best {
-				best, silent = would, p
-			}
-		} else if rank < best {
-			best, silent = rank, nil
-		}
-		out, ranks = append(out, node), append(ranks, rank)
-		for j := len(out) - 1; j > 0 && ranks[j] < ranks[j-1]; j-- {
-			out[j], out[j-1], ranks[j], ranks[j-1] = out[j-1], out[j], ranks[j-1], ranks[j]
-		}
-	}
-	if silent != nil && silent.name != out[0] {
-		skipped = silent.Node
-	}
-	return out, due, skipped
+// place is the position of a node in the order of a call. Lower values come first.
+type place struct {
+	rank     health.Rank
+	distance distance
+	lot      int
 }
 
-// rank returns the position of a node in the order of a call; lower ones come first. Nodes that do
-// not answer come last, ordered as if they did, so that the likeliest is still tried first when all
-// are silent.
-func (r *Router) rank(p *nodeState, first string, s health.Condition) int {
-	const ranks = 5 + 2*int(farthest)
-	switch {
-	case s >= health.Suspect:
-		return ranks*int(s) + r.rank(p, first, health.Healthy)
-	case p.name == first:
-		return 0
-	case s == health.Recovering:
-		return ranks - 1
-	case p.name == r.cfg.Near:
-		return 1
-	case p.name == r.entry:
-		return 2 + 2*int(p.distance)
+func (a place) compareNearness(b place) int {
+	return cmp.Or(int(a.distance-b.distance), cmp.Compare(a.lot, b.lot))
+}
+func (a place) compare(b place) int { return cmp.Or(int(a.rank-b.rank), a.compareNearness(b)) }
+
+// Order appends the nodes to out, which is empty, in the order in which a call tries them: by rank, and within a rank
+// the one given as first, the near one, the others by distance, and those whose circuits divert the call. It also
+// returns the nodes that the caller must ping, and the node that only its rank keeps from being first, or nil.
+func (r *Router) Order(out []string, need health.Need, nodes []string, first string) (_, due []string, skipped *health.Node) {
+	places, now := make([]place, 0, 8), time.Now()
+	var preferred place
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i, node := range nodes {
+		p := r.state(node)
+		rank, diverted, pingDue := p.Assess(need, now)
+		if pingDue {
+			due = append(due, node)
+		}
+		at := place{rank, p.distance, p.lot}
+		switch {
+		case node == first:
+			at.distance = -2
+		case node == r.cfg.Near:
+			at.distance = -1
+		case node == r.entry:
+			at.lot = -1
+		}
+		if diverted && node != first {
+			at.distance += farthest
+		}
+		if i == 0 || at.compareNearness(preferred) < 0 {
+			preferred, skipped = at, p.Node
+		}
+		j, _ := slices.BinarySearchFunc(places, at, place.compare)
+		out, places = slices.Insert(out, j, node), slices.Insert(places, j, at)
 	}
-	return 3 + 2*int(p.distance)
+	if skipped != nil && preferred == places[0] {
+		skipped = nil
+	}
+	return out, due, skipped
 }
 
 // Hosts caches, for each group, the node that last served a call other replicas had refused: they

@@ -33,7 +33,7 @@ type Config struct {
 // outdated; nodes redirect or refuse a call that arrives at the wrong place.
 type Router struct {
 	cfg    Config
-	offset int // where this client begins among equal nodes, so that clients spread
+	offset int // where this client begins among seeds and nodes to survey, so that clients spread
 
 	born     time.Time
 	surveyed atomic.Int64 // when to survey the nodes next, in nanoseconds after that
@@ -50,7 +50,9 @@ type Router struct {
 // nodeState is what the router knows of a node. All but Node is guarded by the router's mu.
 type nodeState struct {
 	*health.Node
-	name      string
+	// lot is a random number that orders equally near nodes. So a client stays with one node in all groups, and
+	// different clients spread evenly.
+	lot       int
 	roundTrip time.Duration                     // smoothed, so that the order is stable; zero: unknown
 	distance  distance                          // that follows from it and the zones
 	bulkheads map[uint64]bulkhead.Bulkhead[any] // by keyspace
@@ -161,9 +163,8 @@ func (r *Router) learn(t shard.Topology) error {
 }
 
 // noteReport records what a node has said about itself: which groups it leads, and in which it reaches no majority.
-// That replaces what other nodes have said about it. took is the duration of the request.
-// took is negative if the round trip is unknown.
-func (r *Router) noteReport(node string, leaders map[store.GroupID]string, report health.Report, took time.Duration) {
+// That replaces what other nodes have said about it.
+func (r *Router) noteReport(node string, leaders map[store.GroupID]string, report health.Report, began time.Time, took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for group := range report.NoMajority {
@@ -176,10 +177,7 @@ func (r *Router) noteReport(node string, leaders map[store.GroupID]string, repor
 			r.leaders[group] = node
 		}
 	}
-	if took >= 0 {
-		r.state(node).SetRoundTrip(took)
-	}
-	r.state(node).NoteReport(report)
+	r.state(node).NoteReport(report, began, took)
 }
 
 // Leader returns the leader of a group, or "" if it is not known.
@@ -258,7 +256,7 @@ func (r *Router) nextCandidate(group store.GroupID, members []string) string {
 	}
 	r.searches[group] = search{s.began, now, s.turn + 1}
 	for i := range members {
-		if node := members[(s.turn+i)%len(members)]; r.state(node).Healthy() {
+		if node := members[(s.turn+i)%len(members)]; r.state(node).Standing(health.Need{Class: health.CP | health.Majority}, now).Rank == health.Good {
 			return node
 		}
 	}
@@ -306,11 +304,8 @@ func (r *Router) Admit(node string, keyspace uint64) (health.Permit, bulkhead.Bu
 func (r *Router) state(node string) *nodeState {
 	p := r.nodes[node]
 	if p == nil {
-		p = &nodeState{name: node, bulkheads: make(map[uint64]bulkhead.Bulkhead[any])}
-		p.Node = health.New(r.cfg.Breaker, func(from, to circuitbreaker.State) { r.cfg.OnBreaker(node, from, to) })
-		if node == r.cfg.Near { // so that the first read goes there without a ping
-			p.PresumeAble()
-		}
+		p = &nodeState{lot: rand.Int(), bulkheads: make(map[uint64]bulkhead.Bulkhead[any])}
+		p.Node = health.New(node, node == r.cfg.Near, r.cfg.Breaker, func(from, to circuitbreaker.State) { r.cfg.OnBreaker(node, from, to) })
 		r.nodes[node] = p
 		r.updateDistances()
 	}

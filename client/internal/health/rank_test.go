@@ -1,0 +1,128 @@
+package health
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/failsafe-go/failsafe-go/circuitbreaker"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/store"
+)
+
+// replay returns a node after a history of events and pauses. Its calls have the given class.
+func replay(t *testing.T, class Class, history string) *Node {
+	n := New("n1", false, defaults, func(_, _ circuitbreaker.State) {})
+	group := map[store.GroupID]bool{{}: true}
+	call := func(v Verdict, class Class, took time.Duration) func() {
+		return func() { Permit{Node: n, Class: class, Began: time.Now().Add(-took)}.Done(v) }
+	}
+	report := func(r Report) func() { return func() { n.NoteReport(r, time.Now(), 80*time.Millisecond) } }
+	events := map[string]func(){
+		"answer": call(Answered, class, 0), "slow-answer": call(Answered, class, 3*time.Second), "other-answer": call(Answered, class^CP, 0),
+		"failure": call(Failed, class, MinWait), "other-failure": call(Failed, class^CP, MinWait),
+		"timeout": call(TimedOut, class, time.Second), "cancel": call(CallerLeft, class, 0),
+		"report": report(Report{}), "no-majority": report(Report{NoMajority: group}), "not-serving": report(Report{NotServing: group}),
+		"ping": func() { n.BeginPing() }, "lost": func() { n.EndPing(TimedOut) }, "near": func() { n.near = true },
+	}
+	for word := range strings.FieldsSeq(history) {
+		if pause, err := time.ParseDuration(word); err == nil {
+			time.Sleep(pause)
+		} else if events[word] == nil {
+			t.Fatalf("unknown event %q", word)
+		} else {
+			events[word]()
+		}
+	}
+	return n
+}
+
+// A cell has the initial of the rank (Q for Silent), then c if the standing is current, and r if it is ready.
+func TestRank(t *testing.T) {
+	needs := []Need{
+		{MayGuess: true},                  // a read
+		{},                                // its retry
+		{MayGuess: true, Class: Majority}, // a quorum read
+		{MayGuess: true, Class: Binds},    // a w=local write
+		{MayGuess: true, Class: Binds | Majority}, // a w=majority write
+		{Class: Binds | Majority, Own: "n1"},      // the same in the node's own client
+		{Class: CP | Majority, Leader: "n1"},      // a cp write at the leader
+	}
+	linktest.Bubble(t, func(t *testing.T) {
+		for history, want := range map[string]string{
+			"":                            "G   G   G   G   G   Gr  Gcr",
+			"near":                        "Gr  G   Gr  G   G   Gr  Gcr",
+			"report":                      "Gcr Gcr Gcr Gcr Gcr Gcr Gcr",
+			"answer":                      "Gcr Gcr Gr  Gcr G   Gr  Gcr",
+			"answer 4s":                   "Gr  G   Gr  Gr  G   Gr  Gcr",
+			"report 5s":                   "Gr  G   Gr  G   G   Gr  Gcr",
+			"slow-answer 2s":              "Gr  G   Gr  G   G   Gr  Gcr",
+			"report 2s ping 50ms":         "Gr  G   Gr  Gr  G   Gr  Gcr",
+			"report 2s ping 90ms":         "Gr  G   Gr  G   G   Gr  Gcr",
+			"no-majority":                 "Gcr Gcr Uc  Gcr Uc  Gcr Gcr",
+			"not-serving":                 "Uc  Uc  Uc  Uc  Uc  Gcr Gcr",
+			"not-serving 1s answer":       "G   G   G   G   G   Gr  Gcr",
+			"failure 4s report":           "Scr Scr Scr Scr Scr Scr Gcr",
+			"failure 1h":                  "Sr  S   Sr  S   S   Sr  Gcr",
+			"failure 5s report":           "Gcr Gcr Gcr Gcr Gcr Gcr Gcr",
+			"failure answer report":       "Gcr Gcr Gcr Gcr Gcr Gcr Gcr",
+			"failure other-answer report": "Scr Scr Scr Scr Scr Scr Gcr",
+			"other-failure report":        "Gcr Gcr Gcr Gcr Gcr Gcr Gcr",
+			"report answer failure":       "Gcr Gcr Gcr Gcr Gcr Gcr Gcr",
+			"report answer timeout":       "Gcr Gcr Gcr Gcr Gcr Gcr Gcr",
+			"report other-answer timeout": "Scr Scr Scr Scr Scr Scr Gcr",
+			"answer 900ms timeout":        "Q   Q   Q   Q   Q   Qr  Qr",
+			"timeout 1h":                  "Q   Q   Q   Q   Q   Qr  Qr",
+			"timeout report":              "Scr Scr Scr Scr Scr Scr Gcr",
+			"timeout 5s report":           "Gcr Gcr Gcr Gcr Gcr Gcr Gcr",
+			"timeout other-answer report": "Gcr Gcr Gcr Gcr Gcr Gcr Gcr",
+			"report ping lost":            "Qc  Qc  Qc  Qc  Qc  Qcr Qcr",
+			"ping lost 1s":                "Q   Q   Q   Q   Q   Qr  Qr",
+			"ping answer lost":            "Gcr Gcr Gr  Gcr G   Gr  Gcr",
+			"report cancel 100ms cancel":  "Gcr Gcr Gcr Gcr Gcr Gcr Gcr",
+			"report cancel 300ms cancel":  "Q   Q   Q   Q   Q   Qr  Qr",
+		} {
+			var got []string
+			for _, need := range needs {
+				n := replay(t, need.Class, history)
+				s := rank(&n.record, need, time.Now())
+				got = append(got, "GSUQ"[s.Rank:s.Rank+1]+map[bool]string{true: "c"}[s.Current]+map[bool]string{true: "r"}[s.Ready])
+			}
+			if !slices.Equal(got, strings.Fields(want)) {
+				t.Errorf("after %q: got %v, want %s", history, got, want)
+			}
+		}
+	})
+}
+
+func TestPenaltyGrowsWithEachRelapse(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		for history, want := range map[string]time.Duration{
+			"report timeout timeout report timeout":               5 * time.Second,
+			"report timeout 6s timeout 6s timeout":                5 * time.Second,
+			"report timeout 6s answer 2s timeout":                 10 * time.Second,
+			"failure 6s failure 11s failure":                      20 * time.Second,
+			"failure 6s failure 2m failure":                       5 * time.Second,
+			"failure 1m failure 1m failure 1m failure 1m failure": time.Minute,
+		} {
+			n, began := replay(t, Binds, history+" report"), time.Now()
+			for n.Standing(Need{Class: Binds}, time.Now()).Rank == Suspect {
+				time.Sleep(time.Second)
+				n.NoteReport(Report{}, time.Now(), 0)
+			}
+			if got := time.Since(began); got != want {
+				t.Errorf("after %q the node is suspect for %v, want %v", history, got, want)
+			}
+		}
+	})
+}
+
+func TestTimeoutsAtANodeThatAnswersOthersOpenNoCircuit(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		if n := replay(t, 0, "answer"+strings.Repeat(" timeout", 100)); !n.circuit.closed() {
+			t.Error("the circuit has opened")
+		}
+	})
+}
