@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/route"
+	"github.com/dialkv/dialkv/client/internal/sequence"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/observe/tap"
@@ -33,6 +34,7 @@ type call struct {
 	attempt
 	route    routing
 	progress progress
+	number   sequence.Number
 
 	attempts int
 	backoffs int
@@ -59,7 +61,8 @@ type operation struct {
 	sessionWait   time.Duration                 // limits the wait for what the session has seen, at all nodes together; 0: no limit
 	hedge         bool                          // another call does the same: this one makes one attempt
 	ordered       *ownSession                   // of a cp write that is sent with the whole own session, until it gives up the order
-	end           func(error)                   // called with the outcome, also if an Observer panics; nil: nothing
+	work          work
+	numbers       *sequence.Numbers // of a write that must be applied at most once
 }
 
 // repeatable says where an operation may be repeated after an attempt that may have been applied.
@@ -90,9 +93,7 @@ var noAttempt = &store.Error{Code: store.Unavailable}
 
 // run makes attempts until one succeeds, none can help, or ctx ends.
 func (k *call) run(ctx context.Context) (err error) {
-	if k.end != nil {
-		defer func() { k.end(err) }()
-	}
+	defer func() { k.number.Release(err) }() // also if an Observer panics
 	began := time.Now()
 	if told := k.c.cfg.Observe.Call; told != nil && !k.hedge {
 		defer func() { told(CallEvent{k.op, k.keyspace.Name, k.level, time.Since(began), err}) }()
@@ -103,7 +104,7 @@ func (k *call) run(ctx context.Context) (err error) {
 		k.c.budget.RecordCall()
 	}
 	for ctx.Err() == nil {
-		failed, ok := k.try(ctx)
+		failed, ok := k.tryAdmitted(ctx)
 		if ok {
 			break
 		}

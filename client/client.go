@@ -177,10 +177,11 @@ func (c Config) validate() error {
 
 // Client is a handle on a cluster. It is safe for concurrent use.
 type Client struct {
-	cfg    Config
-	tracer trace.Tracer   // nil: nobody traces
-	tap    tap.Port       // of the node whose own client this is
-	local  protocol.Local // the node whose own client this is, or nil
+	admitter admitter
+	cfg      Config
+	tracer   trace.Tracer   // nil: nobody traces
+	tap      tap.Port       // of the node whose own client this is
+	local    protocol.Local // the node whose own client this is, or nil
 
 	softTimeout bool        // Config.Timeout was not set
 	pageBytes   stall.Batch // adapts the pages of scans to the link

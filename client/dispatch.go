@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/sequence"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -68,7 +69,10 @@ func (p pinned) read(ctx context.Context, ks shard.Keyspace, group store.GroupID
 	r, x := protocol.ToQuery(q), new(pinnedCall[kvpb.ReadResponse])
 	r.Keyspace, r.Shard, r.Token, r.Trace, r.User = ks.Name, group.Shard, tok, p.c.traceContext(ctx), protocol.UserOf(ctx)
 	r.KeyspaceId, r.SessionWaitNs, x.Request, x.Response = group.Keyspace, int64(wait), r, &x.response
-	if err := p.roundTrip(ctx, &x.Exchange); err != nil {
+	w := p.c.admitter.workOf(ks.Name, &q)
+	ticket, err := p.admittedTrip(ctx, &x.Exchange, lane{keyspace: ks.Name, level: q.Level}, w)
+	defer func() { p.c.admitter.done(&ticket, w, &page, err) }()
+	if err != nil {
 		return page, transport.AsRead(err)
 	}
 	page, err = protocol.FromPage(&x.response)
@@ -89,7 +93,10 @@ func (p pinned) write(ctx context.Context, ks shard.Keyspace, group store.GroupI
 	r, x := protocol.ToCommand(c), new(pinnedCall[kvpb.WriteResponse])
 	r.Keyspace, r.Shard, r.Token, r.Trace, r.User = ks.Name, group.Shard, tok, p.c.traceContext(ctx), protocol.UserOf(ctx)
 	r.KeyspaceId, r.SessionWaitNs, x.Request, x.Response = group.Keyspace, int64(wait), r, &x.response
-	if err := p.roundTrip(ctx, &x.Exchange); err != nil {
+	w := work{Work: admission.OfWrite(c.Op, r)}
+	ticket, err := p.admittedTrip(ctx, &x.Exchange, lane{keyspace: ks.Name, needsAcks: c.W > store.WLocal}, w)
+	defer func() { ticket.Done(w.Size, err) }()
+	if err != nil {
 		return result, err
 	}
 	result, err = protocol.FromResult(&x.response)
@@ -109,6 +116,17 @@ func (p pinned) watch(life, ctx context.Context, ks shard.Keyspace, r *kvpb.Watc
 		return came, err
 	}})
 	return stream, p.node, p.explain("watch", ks, transport.AsRead(err))
+}
+
+// admittedTrip is roundTrip, after the work was admitted. The caller must release the ticket.
+func (p pinned) admittedTrip(ctx context.Context, x *transport.Exchange, l lane, w work) (admission.Ticket, error) {
+	ticket, err := p.c.admitter.enter(ctx, l, w, 0)
+	if err != nil {
+		return ticket, err
+	}
+	ctx, free := ticket.Watch(ctx)
+	defer free()
+	return ticket, p.roundTrip(ctx, x)
 }
 
 // roundTrip makes the attempt. If the address of the node is unknown, it first fetches the topology.
@@ -215,15 +233,18 @@ func (d *direct) write(ctx context.Context, ks shard.Keyspace, group store.Group
 	defer func() { *w = writeCall{}; writeCalls.Put(w) }()
 	w.operation = operation{c: d.c, op: cmd.Name(), keyspace: ks, group: group, repeatable: atSameNode, hosts: &s.hosts, sessionWait: wait}
 	w.needsAcks = ks.Mode == store.AP && cmp.Or(cmd.W, ks.W) > store.WLocal
-	open := randomSession
 	if ks.Mode == store.CP {
 		w.repeatable, w.prefersLeader, w.needsLeader, w.ordered = inGroup, true, true, s.own
-		open = func(ctx context.Context) (uint64, error) { return d.openWriteSession(ctx, ks, group) }
 	}
-	if cmd.Request, w.end, err = d.numbers(writeClass{group, w.needsAcks}).Begin(ctx, open); err != nil {
-		return result, err
+	if cmd.Op != store.KeepAlive { // repeating one is harmless
+		w.numbers = d.numbers(&w.operation)
+		if err := w.numbers.Open(ctx); err != nil { // before the write takes a place at its gate
+			return result, err
+		}
 	}
+	cmd.Request = store.Request{}
 	w.setCommand(&cmd, tok)
+	w.work.Work = admission.OfWrite(cmd.Op, &w.write)
 	result, err = w.result(w.run(ctx))
 	result.Proof.Unordered = ks.Mode == store.CP && w.ordered != s.own
 	return result, d.c.remember(s, group, tok, result, err)
@@ -256,19 +277,26 @@ func (k *writeCall) result(err error) (store.Result, error) {
 	return k.Response.(*protocol.WriteAnswer).Result, err
 }
 
-// writeClass identifies the writes that share an exactly-once session and its limits. In a minority, writes that
+// writeClass identifies the writes that share an exactly-once session and its window. In a minority, writes that
 // wait for other replicas last until their deadline, and must not hold up those with w=local.
 type writeClass struct {
 	group     store.GroupID
 	needsAcks bool
 }
 
-func (d *direct) numbers(class writeClass) *sequence.Numbers {
+func (d *direct) numbers(op *operation) *sequence.Numbers {
+	class := writeClass{op.group, op.needsAcks}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n := d.groups[class]
 	if n == nil {
-		n = sequence.New()
+		ks, open := op.keyspace, randomSession
+		if ks.Mode == store.CP {
+			open = func(ctx context.Context) (uint64, error) {
+				return d.openWriteSession(ctx, d.c.router.Current(ks), class.group)
+			}
+		}
+		n = sequence.New(open)
 		d.groups[class] = n
 	}
 	return n

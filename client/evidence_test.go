@@ -34,7 +34,7 @@ func TestRejectedWriteIsNotSentToASilentNode(t *testing.T) {
 		defer w.nodes["n2"].hang()()
 		defer w.nodes["n3"].hang()()
 		_, err := ks.Put(t.Context(), "k", value)
-		if got := w.puts(); err != nil || got != "n1:1 n1:2" {
+		if got := w.puts(); err != nil || got != "n1:1 n1:3" { // number 2 was for the attempt that found no other node
 			t.Errorf("puts arrived at %s: %v", got, err)
 		}
 	})

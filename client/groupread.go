@@ -64,7 +64,7 @@ func (r *groupRead) run(ctx context.Context) (err error) {
 	defer k.free()
 	k.operation = operation{
 		c: c, op: opOf(r.query), keyspace: r.keyspace, group: r.group, level: level,
-		hosts: r.hosts, hedge: r.hedge, sessionWait: r.wait,
+		hosts: r.hosts, hedge: r.hedge, sessionWait: r.wait, work: c.admitter.workOf(r.keyspace.Name, &r.query),
 		prefersLeader: ledBest(level, r.keyspace.Mode) || route.LeaderPreferred(ctx),
 	}
 	if r.hedge {

@@ -64,6 +64,7 @@ const (
 	noMembers                 // no node is known to hold the group
 	circuitsOpen              // each untried node has an open circuit, or is unreachable
 	bulkheadFull              // too many calls are in progress at the node
+	notAdmitted               // it could not have finished in time
 )
 
 // failure describes a failed attempt, and the call at that moment. The error is progress.last.
@@ -101,7 +102,7 @@ func decide(op *operation, p progress, f failure) decision {
 		return decision{again: f.wait < f.timeLeft, delay: f.wait}
 	case f.stage == bulkheadFull: // it has waited already
 		return decision{again: othersLeft && op.repeatable != inGroup}
-	case f.stage == noMembers, op.hedge, !p.last.Retryable():
+	case f.stage == noMembers, f.stage == notAdmitted, op.hedge, !p.last.Retryable():
 		return decision{}
 	case p.last.Reason == keycopy.Paused && op.repeatable == anywhere: // a write has waited at the node until its deadline
 		return f.backOff(decision{}, p.last)

@@ -67,7 +67,11 @@ func TestLostAnswersOfAllWritesAreFetchedByTheirNumbers(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 			got := w.commands()
-			if len(got) != 2 || got[0].Request.Number != 1 || got[1].Request.Number != 1 || !got[1].Request.Retry || got[1].Request.Session != 100 {
+			number, session := uint64(1), uint64(100)
+			if name == "keep alive" { // it may be applied twice
+				number, session = 0, 0
+			}
+			if len(got) != 2 || got[0].Request.Number != number || got[1].Request.Number != number || !got[1].Request.Retry || got[1].Request.Session != session {
 				t.Errorf("%s: sent was %+v", name, got)
 			}
 		})

@@ -29,10 +29,9 @@ const (
 	callBytes = 96
 	// leastBytes may always be in progress. The slowest supported link needs half a second for them.
 	leastBytes = 16 << 10
-	// Calls that reach an idle gate within burstTime are a burst, such as a batch or a pool of workers. No rate is known
-	// for them, so burstBytes of them are admitted on trust.
-	burstTime  = 50 * time.Millisecond
-	burstBytes = 1 << 20
+	// trustedBytes may be in progress while nothing shows that calls are slow. The rate of a gate with little to do
+	// says little about its capacity.
+	trustedBytes = 1 << 20
 	// stallTime is how long no call may finish or advance before those in progress stop counting. They then wait for
 	// something else than a bottleneck, such as a majority, and must not hold up calls that can be served.
 	stallTime = 3 * deadline.Poll
@@ -53,7 +52,10 @@ type Gate struct {
 	usualSize int
 	usualTime time.Duration
 
-	burstAt, advancedAt, rejectedAt time.Time
+	// advancedAt is when a call last advanced or was served, and slowAt when it did so slowly.
+	advancedAt, slowAt time.Time
+	// burstAt is when the gate stopped being idle, or last found its calls stalled.
+	burstAt, rejectedAt time.Time
 	queue
 }
 
@@ -114,7 +116,7 @@ func (g *Gate) fits(t *Ticket, now time.Time) bool {
 	switch total := g.bytes + t.cost; {
 	case g.maxCalls > 0 && g.calls >= g.maxCalls:
 		return false
-	case g.bytes == 0, total <= leastBytes, total <= burstBytes && g.inBurst(now):
+	case g.bytes == 0, total <= leastBytes, total <= trustedBytes && now.Sub(g.slowAt) >= horizon:
 		return true
 	default:
 		return g.finishes(total, t.allowed, now)
@@ -128,10 +130,6 @@ func (g *Gate) finishes(bytes int, d time.Duration, now time.Time) bool {
 
 func (g *Gate) recentBytes(now time.Time) float64 {
 	return g.finished * math.Exp(-float64(now.Sub(g.finishedAt))/float64(horizon))
-}
-
-func (g *Gate) inBurst(now time.Time) bool {
-	return now.Sub(g.burstAt) < burstTime && !g.overloaded(now)
 }
 
 func (g *Gate) overloaded(now time.Time) bool { return now.Sub(g.rejectedAt) < horizon }
@@ -153,11 +151,12 @@ func (t *Ticket) Watch(ctx context.Context) (_ context.Context, free func()) {
 	return watched, watched.Free
 }
 
-// Advance notes that the data of a call in progress is moving.
+// Advance notes that the data of a late call is moving.
 func (g *Gate) Advance() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.advancedAt = time.Now()
+	g.slowAt = g.advancedAt
 }
 
 // Served releases a call that has passed the bottleneck with size bytes.
@@ -165,6 +164,13 @@ func (t *Ticket) Served(size int) { t.release(true, size) }
 
 // Leave releases a call that says nothing about the rate. It does nothing after Served.
 func (t *Ticket) Leave() { t.release(false, 0) }
+
+// weight returns how much a served call adds to the rate. A late one counts less, because calls that share a link finish
+// together however long they took. One with a short timeout counts more, because it uses only a part of the horizon.
+func (t *Ticket) weight(took time.Duration) float64 {
+	allowed := float64(max(t.allowed, 1))
+	return min(allowed/float64(max(took, 1)), float64(horizon)/allowed, 2)
+}
 
 func (t *Ticket) release(served bool, size int) {
 	g := t.gate
@@ -178,9 +184,10 @@ func (t *Ticket) release(served bool, size int) {
 		g.bytes -= t.cost
 	}
 	if served {
-		took, credit := now.Sub(t.began), float64(callBytes+size)
-		if took > t.allowed && t.allowed > 0 { // calls that share a link finish together, however long they took
-			credit *= float64(t.allowed) / float64(took)
+		took := now.Sub(t.began)
+		credit := float64(callBytes+size) * t.weight(took)
+		if took > t.allowed/2 {
+			g.slowAt = now
 		}
 		g.finished, g.finishedAt, g.advancedAt = g.recentBytes(now)+credit, now, now
 		g.usualSize += (size - g.usualSize) / 4

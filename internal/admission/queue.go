@@ -14,6 +14,8 @@ import (
 const (
 	// sweepInterval is the time between two checks of the waiting calls.
 	sweepInterval = 50 * time.Millisecond
+	// Calls that reach an idle gate within burstTime have arrived together.
+	burstTime = 50 * time.Millisecond
 	// fewCalls at a gate are no overload, however slow they are.
 	fewCalls = 4
 )
@@ -46,10 +48,10 @@ type waiter struct {
 func (g *Gate) enqueue(t Ticket, now, end time.Time, soft bool) *waiter {
 	w := &waiter{ticket: t, arrived: now, end: end, done: make(chan struct{})}
 	present, ahead := g.calls+len(g.waiting)+1, g.waitingBytes
-	if g.inBurst(now) {
+	if now.Sub(g.burstAt) < burstTime && !g.overloaded(now) {
 		g.burst = present
 	}
-	if soft && present <= max(g.burst, fewCalls) {
+	if soft && (present <= g.burst || present <= fewCalls && !g.overloaded(now)) {
 		w.end = time.Time{}
 	}
 	g.waitingBytes += t.cost

@@ -76,7 +76,7 @@ var statedLimits = map[string][]struct{ text, dir, names string }{
 		{"**The default** is #.", "internal/server/nodeflags", "maxDefaultMemory"},
 		{"**The minimum** is #.", nodeDir, "MinMemory"},
 		{"`--max-requests` | # |", nodeDir, "maxRequests"},
-		{"in-flight writes larger than # |", "internal/server/rpc", "smallWrite"},
+		{"in-flight writes larger than # |", "internal/admission", "Small"},
 		{"| `unidentified` | # that", "internal/link", "maxUnidentified"},
 		{"| `nodes`, `gossip` | # each,", "internal/link", "maxGreeting"},
 		{"| `clients` | # |", "internal/link", "maxClients"},

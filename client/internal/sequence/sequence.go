@@ -13,11 +13,9 @@ import (
 )
 
 const (
-	// maxOpen is how many writes of one exactly-once session may be in progress.
-	maxOpen = 128
-	// window is how far the numbers may run ahead of the lowest open one. The group keeps the answers
+	// Window is how far the numbers may run ahead of the lowest open one. The group keeps the answers
 	// to all of them, and refuses more.
-	window = 1024
+	Window = 1024
 	// maxIdle is how long an unused session is kept. A cp group may close it after an hour, and the next
 	// write in it would fail.
 	maxIdle = 30 * time.Minute
@@ -26,7 +24,7 @@ const (
 // Numbers identifies the writes to one group, so that it recognises a repetition. The numbers belong
 // to an exactly-once session. On cp that is opened through the group's log; on ap its ID is random.
 type Numbers struct {
-	slots   chan struct{} // one for each write in progress
+	open    func(context.Context) (uint64, error)
 	opening chan struct{} // held while a session is opened
 	current atomic.Pointer[ledger]
 }
@@ -43,39 +41,50 @@ type ledger struct {
 	freed  wake.Broadcast // when a write ends
 }
 
-// New returns numbers without a session.
-func New() *Numbers {
-	return &Numbers{slots: make(chan struct{}, maxOpen), opening: make(chan struct{}, 1)}
+// New returns numbers without a session. open returns the ID of a new one.
+func New(open func(context.Context) (uint64, error)) *Numbers {
+	return &Numbers{open: open, opening: make(chan struct{}, 1)}
 }
 
-// Begin returns the number of a new write, and opens a session if there is none. The caller must call
-// end with the outcome. After that the group may forget its answer.
-func (n *Numbers) Begin(ctx context.Context, open func(context.Context) (uint64, error)) (r store.Request, end func(error), err error) {
-	if !deadline.Acquire(ctx, n.slots) {
-		return r, nil, store.Expired(ctx, "one of the session's open writes")
-	}
-	defer func() {
-		if end == nil { // Begin fails, or an Observer panics
-			<-n.slots
-		}
-	}()
-	l, err := n.ledger(ctx, open)
+// Number identifies a write in progress. The zero value is none.
+type Number struct {
+	store.Request
+	numbers *Numbers
+	ledger  *ledger
+}
+
+// Open opens a session if there is none.
+func (n *Numbers) Open(ctx context.Context) error {
+	_, err := n.ledger(ctx)
+	return err
+}
+
+// Next is Open, and returns the number of a new write, which the caller must release.
+func (n *Numbers) Next(ctx context.Context) (Number, error) {
+	l, err := n.ledger(ctx)
 	if err != nil {
-		return r, nil, err
+		return Number{}, err
 	}
-	if r, err = l.add(ctx); err != nil {
-		return r, nil, err
+	r, err := l.add(ctx)
+	if err != nil {
+		return Number{}, err
 	}
-	return r, func(err error) {
-		l.remove(r.Number)
-		if err != nil && store.AsError(err).Code == store.SessionExpired {
-			n.current.CompareAndSwap(l, nil)
-		}
-		<-n.slots
-	}, nil
+	return Number{r, n, l}, nil
 }
 
-func (n *Numbers) ledger(ctx context.Context, open func(context.Context) (uint64, error)) (*ledger, error) {
+// Release lets the group forget its response to a write that has ended with err. Further calls do nothing.
+func (n *Number) Release(err error) {
+	if n.ledger == nil {
+		return
+	}
+	n.ledger.remove(n.Number)
+	if err != nil && store.AsError(err).Code == store.SessionExpired {
+		n.numbers.current.CompareAndSwap(n.ledger, nil)
+	}
+	n.ledger = nil
+}
+
+func (n *Numbers) ledger(ctx context.Context) (*ledger, error) {
 	if l := n.current.Load(); l != nil {
 		if !l.idle() {
 			return l, nil
@@ -89,7 +98,7 @@ func (n *Numbers) ledger(ctx context.Context, open func(context.Context) (uint64
 	if l := n.current.Load(); l != nil {
 		return l, nil
 	}
-	session, err := open(ctx)
+	session, err := n.open(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +136,7 @@ func (l *ledger) tryAdd() (r store.Request, wait <-chan struct{}) {
 	for l.lowest < next && !l.open[l.lowest] {
 		l.lowest++
 	}
-	if next-l.lowest >= window {
+	if next-l.lowest >= Window {
 		return r, l.freed.Next()
 	}
 	l.next = next

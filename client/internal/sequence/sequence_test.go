@@ -13,28 +13,27 @@ import (
 // more than a window of them. One slow write must not let the others run into that.
 func TestNumbersDoNotRunAheadOfTheLowestOpenByMoreThanTheWindow(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
-		n := New()
-		open := func(context.Context) (uint64, error) { return 7, nil }
-		_, endSlow, err := n.Begin(t.Context(), open)
+		n := New(func(context.Context) (uint64, error) { return 7, nil })
+		slow, err := n.Next(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range window - 1 {
-			r, end, err := n.Begin(t.Context(), open)
-			if err != nil || r.Number-r.Lowest >= window {
+		for i := range Window - 1 {
+			r, err := n.Next(t.Context())
+			if err != nil || r.Number-r.Lowest >= Window {
 				t.Fatalf("write %d: %+v, %v", i, r, err)
 			}
-			end(nil)
+			r.Release(nil)
 		}
 		got := make(chan store.Request)
 		go func() {
-			r, end, err := n.Begin(t.Context(), open)
+			r, err := n.Next(t.Context())
 			if err != nil {
 				t.Error(err)
 			} else {
-				end(nil)
+				r.Release(nil)
 			}
-			got <- r
+			got <- r.Request
 		}()
 		synctest.Wait()
 		select {
@@ -42,8 +41,8 @@ func TestNumbersDoNotRunAheadOfTheLowestOpenByMoreThanTheWindow(t *testing.T) {
 			t.Fatalf("%+v while number 1 is open", r)
 		default:
 		}
-		endSlow(nil)
-		if r := <-got; r.Number != window+1 || r.Lowest != window+1 {
+		slow.Release(nil)
+		if r := <-got; r.Number != Window+1 || r.Lowest != Window+1 {
 			t.Errorf("%+v after the slow write ended", r)
 		}
 	})

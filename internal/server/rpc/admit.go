@@ -10,17 +10,18 @@ import (
 
 	"golang.org/x/time/rate"
 	grpcpeer "google.golang.org/grpc/peer"
-	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
 
 // Limits limit the reads and writes that a node serves. A request above a limit is refused as
 // Overloaded before anything is done for it. Reads have priority: writes use at most half of a
-// limit. Writes that could not end before their deadline are refused earlier: see writeLoads.
+// limit. Writes that could not finish in time are rejected earlier: see admittedWrite.
 //
 // The limits apply to clients only. Requests between nodes, and those to the catalog, which keep
 // the cluster together, are always admitted.
@@ -44,19 +45,17 @@ const (
 	ByRequests Limit = "requests"
 	ByRate     Limit = "rate"
 	ByMemory   Limit = "memory"
-	ByLatency  Limit = "latency" // a write could not have ended before its deadline
+	ByLatency  Limit = "latency" // the request could not have finished in time
 )
 
-// A client that was refused is told to try again after a time between these.
-const (
-	leastRetryAfter = 50 * time.Millisecond
-	mostRetryAfter  = 2 * time.Second
-)
+// retryAfter is how long a client should wait after it has exceeded a limit.
+const retryAfter = 50 * time.Millisecond
 
-// admission enforces the limits of a server.
-type admission struct {
+// limiter enforces the limits of a server.
+type limiter struct {
 	Limits
 	writeBytes atomic.Int64 // of the large writes in progress
+	groupBytes sync.Map     // the same for each store.GroupID, as an *atomic.Int64
 
 	mu    sync.RWMutex
 	rates map[string]*rate.Limiter // by caller
@@ -67,7 +66,7 @@ type admission struct {
 const leastRates = 1024
 
 // of returns the rate limiter of a caller.
-func (a *admission) of(caller string) *rate.Limiter {
+func (a *limiter) of(caller string) *rate.Limiter {
 	a.mu.RLock()
 	r := a.rates[caller]
 	a.mu.RUnlock()
@@ -94,7 +93,7 @@ func (a *admission) of(caller string) *rate.Limiter {
 
 // overdue returns the limit that the request exceeds, or "". busy is how many are in progress,
 // including this one. last is set for requests that may use half of a limit.
-func (a *admission) overdue(ctx context.Context, busy int64, last bool) Limit {
+func (a *limiter) overdue(ctx context.Context, busy int64, last bool) Limit {
 	if most := int64(a.Requests); most > 0 && (busy > most || last && busy > (most+1)/2) {
 		return ByRequests
 	}
@@ -112,8 +111,8 @@ func (a *admission) overdue(ctx context.Context, busy int64, last bool) Limit {
 	return ""
 }
 
-func (a *admission) refusal(by Limit) error {
-	e := &store.Error{Code: store.Overloaded, RetryAfter: leastRetryAfter}
+func (a *limiter) refusal(by Limit) error {
+	e := &store.Error{Code: store.Overloaded, RetryAfter: retryAfter}
 	switch by {
 	case ByRequests:
 		e.Msg = fmt.Sprintf("%d reads and writes may be in progress at this node (--max-requests), and writes may take half of them", a.Requests)
@@ -135,7 +134,7 @@ func (s *kv) admit(ctx context.Context, p *place, r request, busy int64, last bo
 	if forCatalog(r) {
 		return nil
 	}
-	if p.refused = s.admission.overdue(ctx, busy, last); p.refused == "" {
+	if p.refused = s.limiter.overdue(ctx, busy, last); p.refused == "" {
 		return nil
 	}
 	return s.refuse(p, r)
@@ -146,11 +145,8 @@ func forCatalog(r request) bool {
 	return r.GetKeyspaceId() == store.CatalogKeyspace || r.GetKeyspace() == store.CatalogName
 }
 
-// smallWrite is the size in bytes up to which a write does not count toward Limits.WriteBytes. So large
-// writes do not displace small ones, which Limits.Requests limits well enough.
-const smallWrite = 4 << 10
-
-// largeWrite is a write that counts toward Limits.WriteBytes. The zero value is none.
+// largeWrite is a write that counts toward Limits.WriteBytes. The zero value is none. Small writes do not
+// count, so that large ones cannot displace them.
 type largeWrite struct {
 	size        int64
 	node, group *atomic.Int64 // the bytes in progress
@@ -167,15 +163,13 @@ func (w largeWrite) end() {
 // admitBytes counts a write to the group p.group toward Limits.WriteBytes, or returns an error as admit
 // does. The writes of a group without a majority wait until their deadlines, and may use up the limit. So
 // groups with few bytes in progress may exceed it by a quarter.
-func (s *kv) admitBytes(p *place, r *kvpb.WriteRequest) (largeWrite, error) {
-	size := int64(len(r.GetValue()))
-	if txn := r.GetTxn(); txn != nil {
-		size += int64(proto.Size(txn))
-	}
-	if size <= smallWrite || s.admission.WriteBytes == 0 || forCatalog(r) {
+func (s *kv) admitBytes(p *place, r *kvpb.WriteRequest, work admission.Work) (largeWrite, error) {
+	if work.Class != admission.LargeWrite || s.limiter.WriteBytes == 0 || forCatalog(r) {
 		return largeWrite{}, nil
 	}
-	w, limit := largeWrite{size, &s.admission.writeBytes, &s.writes.of(p.group).bytes}, s.admission.WriteBytes
+	size := int64(work.Size)
+	group, _ := s.limiter.groupBytes.LoadOrStore(p.group, new(atomic.Int64))
+	w, limit := largeWrite{size, &s.limiter.writeBytes, group.(*atomic.Int64)}, s.limiter.WriteBytes
 	if w.group.Add(size) <= limit/4 {
 		limit += limit / 4
 	}
@@ -201,7 +195,7 @@ func (s *kv) refuse(p *place, r request) error {
 		p.refused = ""
 		return &store.Error{Code: store.NotLeader, Leader: leader, Msg: "this node does not lead group " + group.String()}
 	}
-	return s.admission.refusal(p.refused)
+	return s.limiter.refusal(p.refused)
 }
 
 // Served describes a read or a write that was answered.
@@ -239,87 +233,31 @@ func (s *kv) done(p *place, op string, err error, began time.Duration) {
 	}
 }
 
-// writeLoads refuse writes that could not end before their deadline, for each group by what
-// it was measured to do.
-type writeLoads struct{ groups sync.Map } // store.GroupID to *writeLoad
-
-// writeLoad is how busy a group is with writes at this node. By Little's law a write takes as
-// long as the number of writes in progress times the time between two that end.
-type writeLoad struct {
-	inProgress atomic.Int64
-	bytes      atomic.Int64 // of the large writes in progress
-	interval   atomic.Int64 // average time between two writes that end while many are in progress, in nanoseconds
+// lane identifies the writes that share an admission.Gate.
+type lane struct {
+	group store.GroupID
+	class admission.Class
+	w     store.W
 }
 
-const (
-	// alwaysAdmitted is how many writes of a group may be in progress whatever was measured.
-	// They fit into a log entry or two, so fewer would not be quicker.
-	alwaysAdmitted = 64
-	// spareTime is by how much the estimate is exceeded by the slowest of the writes, in
-	// percent.
-	spareTime = 25
-)
-
-// admittedWrite is an admitted write. The zero value is none.
-type admittedWrite struct {
-	load  *writeLoad
-	busy  int64 // writes in progress when it began, including itself
-	began time.Time
-}
-
-func (l *writeLoads) of(group store.GroupID) *writeLoad {
-	found, ok := l.groups.Load(group)
-	if !ok {
-		found, _ = l.groups.LoadOrStore(group, new(writeLoad))
+// admittedWrite executes a write once it can finish in time. A retry does not wait, because its caller needs the outcome.
+func (s *kv) admittedWrite(ctx context.Context, at *place, c store.Command, deps token.Deps, work admission.Work) (result store.Result, err error) {
+	if work.Class == admission.Control || at.group == store.CatalogGroup {
+		return s.writeThroughGate(ctx, at, c, deps)
 	}
-	return found.(*writeLoad)
-}
-
-// begin admits a write, or refuses it as Overloaded. The caller must call end for an admitted one.
-func (l *writeLoads) begin(ctx context.Context, group store.GroupID) (admittedWrite, error) {
-	load := l.of(group)
-	busy := load.inProgress.Add(1)
-	if expected := load.expected(busy); expected > 0 {
-		if deadline, ok := ctx.Deadline(); ok && expected > time.Until(deadline) {
-			load.inProgress.Add(-1)
-			return admittedWrite{}, tooMany(busy, expected)
-		}
+	l := lane{at.group, work.Class, c.W}
+	if work.Class == admission.LargeWrite {
+		l.group.Shard = 0 // the groups share the links of the node
 	}
-	return admittedWrite{load, busy, time.Now()}, nil
-}
-
-// end notes how an admitted write has ended.
-func (w admittedWrite) end(err error) {
-	if w.load != nil {
-		w.load.inProgress.Add(-1)
-		w.load.note(time.Since(w.began), w.busy, err)
+	var ticket admission.Ticket
+	if gate := s.gates.Of(l, 0); c.Request.Retry {
+		ticket = gate.Resume(work.Size)
+	} else if ticket, err = gate.Enter(ctx, work.Size); err != nil {
+		at.refused = ByLatency
+		return result, err
 	}
-}
-
-// expected estimates how long a write takes with so many in progress; 0 if it is admitted
-// in any case.
-func (l *writeLoad) expected(busy int64) time.Duration {
-	if busy <= alwaysAdmitted {
-		return 0
-	}
-	return time.Duration(busy*l.interval.Load()) * (100 + spareTime) / 100
-}
-
-// note takes in a write that began with so many in progress. What was refused elsewhere, or
-// has another error, says nothing about the group's speed.
-func (l *writeLoad) note(took time.Duration, busy int64, err error) {
-	if busy <= alwaysAdmitted/2 || err != nil && store.AsError(err).Code != store.Unknown {
-		return
-	}
-	// An update that another one overwrites does not matter.
-	average := l.interval.Load()
-	l.interval.Store(average + (int64(took)/busy-average)/16)
-}
-
-func tooMany(busy int64, expected time.Duration) error {
-	return &store.Error{
-		Code: store.Overloaded, RetryAfter: min(max(expected/2, leastRetryAfter), mostRetryAfter),
-		Msg: fmt.Sprintf("%d writes are in progress, and another one would take about %v", busy-1, expected.Round(time.Millisecond)),
-		Try: "fewer writes at a time, or a longer deadline",
-	}
+	defer func() { ticket.Done(work.Size, err) }()
+	ctx, free := ticket.Watch(ctx)
+	defer free()
+	return s.writeThroughGate(ctx, at, c, deps)
 }

@@ -10,6 +10,7 @@ import (
 
 	grpcpeer "google.golang.org/grpc/peer"
 
+	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
@@ -71,7 +72,7 @@ func TestWritesAreShedBeforeReads(t *testing.T) {
 }
 
 func TestLargeWritesAreShedWhenTheirMemoryIsTaken(t *testing.T) {
-	a, large := newActing(), strings.Repeat("v", 2*smallWrite)
+	a, large := newActing(), strings.Repeat("v", 2*admission.Small)
 	shed := make(chan Limit, 10)
 	cfg := Config{Node: a, Limits: Limits{WriteBytes: 2 * int64(len(large))}, Served: func(s Served) {
 		if s.Limit != "" {
@@ -81,7 +82,7 @@ func TestLargeWritesAreShedWhenTheirMemoryIsTaken(t *testing.T) {
 	onKVAs(t, cfg, func(t *testing.T, kv kvpb.KVClient) {
 		commit := make(chan struct{})
 		a.write = func(_ context.Context, c store.Command) (store.Result, error) {
-			if len(c.Value) > smallWrite {
+			if len(c.Value) > admission.Small {
 				<-commit
 			}
 			return store.Result{}, nil
@@ -111,12 +112,12 @@ func TestLargeWritesAreShedWhenTheirMemoryIsTaken(t *testing.T) {
 }
 
 func TestStalledGroupLeavesRoomForLargeWritesOfOthers(t *testing.T) {
-	r := &kvpb.WriteRequest{Keyspace: "ks", Value: make([]byte, 2*smallWrite)}
-	s := &kv{node: newActing(), admission: admission{Limits: Limits{WriteBytes: 8 * int64(len(r.Value))}}}
+	r := &kvpb.WriteRequest{Keyspace: "ks", Value: make([]byte, 2*admission.Small)}
+	s := &kv{node: newActing(), limiter: limiter{Limits: Limits{WriteBytes: 8 * int64(len(r.Value))}}}
 	for shard, want := range []int{8, 2, 0} {
 		admitted := 0
 		for range 10 {
-			if _, err := s.admitBytes(&place{group: store.GroupID{Keyspace: 7, Shard: uint32(shard)}}, r); err == nil {
+			if _, err := s.admitBytes(&place{group: store.GroupID{Keyspace: 7, Shard: uint32(shard)}}, r, admission.OfWrite(store.Put, r)); err == nil {
 				admitted++
 			}
 		}
@@ -157,7 +158,7 @@ func TestHostGetsItsRateAndReadsComeFirst(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%d reads %d writes", c.reads, c.writes), func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
-				a := &admission{Limits: Limits{Rate: 100}}
+				a := &limiter{Limits: Limits{Rate: 100}}
 				const seconds = 10
 				served, written := 0, 0
 				for i := range 1000 * seconds {
@@ -185,7 +186,7 @@ func TestHostGetsItsRateAndReadsComeFirst(t *testing.T) {
 
 func TestCatalogIsNeverShed(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
-		s := &kv{node: newFake(), admission: admission{Limits: Limits{Requests: 1}}}
+		s := &kv{node: newFake(), limiter: limiter{Limits: Limits{Requests: 1}}}
 		for _, r := range []*kvpb.ReadRequest{{KeyspaceId: store.CatalogKeyspace}, {Keyspace: store.CatalogName}} {
 			if err := s.admit(at("n2"), new(place), r, 100, true); err != nil {
 				t.Error(err)
@@ -202,7 +203,7 @@ func TestWhoDoesNotLeadSaysSoUnderOverload(t *testing.T) {
 	f := newFake()
 	f.topology.Keyspaces[0].Mode = store.CP
 	f.topology.Leaders = map[store.GroupID]string{group: "n2"}
-	s := &kv{node: f, admission: admission{Limits: Limits{Requests: 1}}}
+	s := &kv{node: f, limiter: limiter{Limits: Limits{Requests: 1}}}
 	r := &kvpb.WriteRequest{Keyspace: "ks", Shard: group.Shard}
 	if err := store.AsError(s.admit(at("h"), new(place), r, 100, true)); err.Code != store.NotLeader || err.Leader != "n2" {
 		t.Errorf("n1, which n2 leads: %v", err)
@@ -220,7 +221,7 @@ func TestWhoDoesNotLeadSaysSoUnderOverload(t *testing.T) {
 // Hosts come and go; what is kept of them does not add up.
 func TestRatesOfIdleHostsAreDropped(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
-		a := &admission{Limits: Limits{Rate: 10}}
+		a := &limiter{Limits: Limits{Rate: 10}}
 		for i := range 20 * leastRates {
 			a.overdue(at(fmt.Sprint("h", i)), 1, false)
 			time.Sleep(time.Millisecond)
@@ -232,7 +233,7 @@ func TestRatesOfIdleHostsAreDropped(t *testing.T) {
 }
 
 func TestRefusalNamesItsSetting(t *testing.T) {
-	a := &admission{Limits: Limits{Requests: 8192, Rate: 500, WriteBytes: 24 << 20}}
+	a := &limiter{Limits: Limits{Requests: 8192, Rate: 500, WriteBytes: 24 << 20}}
 	for by, says := range map[Limit][]string{ByRequests: {"8192", "--max-requests"}, ByRate: {"500", "--client-rate"}, ByMemory: {"24 MiB", "--memory"}} {
 		e := store.AsError(a.refusal(by))
 		for _, s := range says {
@@ -247,7 +248,7 @@ func TestRefusalNamesItsSetting(t *testing.T) {
 func BenchmarkAdmit(b *testing.B) {
 	for name, limits := range map[string]Limits{"as by default": {Requests: 8192}, "with a rate": {Requests: 8192, Rate: 1e9}} {
 		b.Run(name, func(b *testing.B) {
-			a := &admission{Limits: limits}
+			a := &limiter{Limits: limits}
 			ctx, cancel := context.WithTimeout(at("10.0.0.1"), time.Hour)
 			defer cancel()
 			b.ReportAllocs()

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	grpcpeer "google.golang.org/grpc/peer"
 
+	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -22,15 +23,15 @@ import (
 
 type kv struct {
 	kvpb.UnimplementedKVServer
-	cfg       Config
-	node      Node
-	traffic   *Traffic
-	admission admission
-	writes    writeLoads
-	acks      ackLog
-	tokens    token.Cache
-	feeds     atomic.Int64 // that are open
-	began     time.Time
+	cfg     Config
+	node    Node
+	traffic *Traffic
+	limiter limiter
+	gates   admission.Gates[lane]
+	acks    ackLog
+	tokens  token.Cache
+	feeds   atomic.Int64 // that are open
+	began   time.Time
 }
 
 // register adds the service to a server. It replaces the generated handler of Read, which can only send
@@ -143,7 +144,7 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 	tapped := s.cfg.Tap.Serve(ctx)
 	var at place
 	c, err := protocol.FromCommand(r)
-	op := c.Name()
+	op, work := c.Name(), admission.OfWrite(c.Op, r)
 	ctx, traced := s.cfg.begin(ctx, r.GetTrace(), "kv.node.", op)
 	if err == nil {
 		// A lease that is not kept alive ends, and with it a lock: that goes with the reads.
@@ -154,7 +155,7 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 	}
 	var large largeWrite
 	if err == nil {
-		large, err = s.admitBytes(&at, r)
+		large, err = s.admitBytes(&at, r, work)
 	}
 	defer large.end()
 	if err == nil {
@@ -172,16 +173,9 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 	if err == nil {
 		err = s.checkQuota(&at, &c) // after prepare, so that the deletes of the session count
 	}
-	var load admittedWrite
-	if err == nil && c.Op != store.KeepAlive { // nobody may lose a lock because others write too much
-		if load, err = s.writes.begin(ctx, at.group); err != nil {
-			at.refused = ByLatency
-		}
-	}
-	defer func() { load.end(err) }()
 	if err == nil {
 		logged := s.acks.begin(at.group, &c, time.Since(s.began))
-		a.Result, err = s.writeThroughGate(ctx, &at, c, deps)
+		a.Result, err = s.admittedWrite(ctx, &at, c, deps, work)
 		s.acks.end(logged, &c, &a.Result, err, time.Since(s.began))
 		a.Deps = s.shorten(&at, at.unseen(a.Deps))
 		a.Signatures = s.sign(&at, a.Entry, a.Deps)

@@ -161,7 +161,7 @@ func NewServer(cfg Config) *Server {
 	if cfg.Traffic == nil {
 		cfg.Traffic = new(Traffic)
 	}
-	data := &kv{cfg: cfg, node: cfg.Node, traffic: cfg.Traffic, admission: admission{Limits: cfg.Limits}, began: time.Now()}
+	data := &kv{cfg: cfg, node: cfg.Node, traffic: cfg.Traffic, limiter: limiter{Limits: cfg.Limits}, began: time.Now()}
 	data.register(s)
 	kvpb.RegisterPeerServer(s, &peer{node: cfg.Node, traffic: cfg.Traffic})
 	kvpb.RegisterAdminServer(s, cfg.Admin)

@@ -93,8 +93,8 @@ func (s *kv) serveSession(ctx context.Context, op string, r *kvpb.SessionRequest
 // admitSession returns an error unless the caller is a known user within the node's limits, and the
 // session is of this cluster.
 func (s *kv) admitSession(ctx context.Context, at *place, user string, busy int64) error {
-	if by := s.admission.overdue(ctx, busy, false); by != "" {
-		return s.admission.refusal(by)
+	if by := s.limiter.overdue(ctx, busy, false); by != "" {
+		return s.limiter.refusal(by)
 	}
 	if at.topology.Cluster == "" {
 		return errNoCluster

@@ -1,0 +1,161 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"hash/maphash"
+	"slices"
+	"sync/atomic"
+
+	"github.com/dialkv/dialkv/client/internal/sequence"
+	"github.com/dialkv/dialkv/internal/admission"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+// lane identifies the calls that share an admission.Gate. Calls have different lanes if they may have different
+// bottlenecks, or if one must pass the other.
+type lane struct {
+	keyspace  string
+	leader    string      // "" if it is unknown, or the call needs none
+	level     store.Level // of a read
+	needsAcks bool
+	class     admission.Class
+}
+
+// work describes a read or a write for its admission. Calls with the zero value need none.
+type work struct {
+	admission.Work
+	// resumes is set for the later pages of a scan.
+	resumes bool
+	// query is the hash of a read, and 0 for a write.
+	query uint64
+}
+
+// admitter holds the gates of a client.
+type admitter struct {
+	gates admission.Gates[lane]
+	// sizes has the response sizes of recent reads in its lower halves, and the upper halves of their hashes.
+	sizes [1024]atomic.Uint64
+}
+
+var querySeed = maphash.MakeSeed()
+
+// workOf expects the response to a read to be as large as the last one to the same query.
+func (a *admitter) workOf(keyspace string, q *store.Query) work {
+	hash := maphash.Comparable(querySeed, [...]string{keyspace, q.Key, q.Prefix})
+	w := work{admission.Work{Class: admission.UnknownRead, Size: admission.Usual}, q.Page != "", hash | 1<<63}
+	if last := a.sizeOf(w.query).Load(); last>>32 == w.query>>32 {
+		w.Work = admission.OfRead(int(uint32(last)))
+	}
+	return w
+}
+
+func (a *admitter) sizeOf(query uint64) *atomic.Uint64 { return &a.sizes[query%uint64(len(a.sizes))] }
+
+// enter waits until the work is admitted to its lane.
+func (a *admitter) enter(ctx context.Context, l lane, w work, maxCalls int) (admission.Ticket, error) {
+	l.class = w.Class
+	gate := a.gates.Of(l, maxCalls)
+	if w.resumes {
+		return gate.Resume(w.Size), nil
+	}
+	return gate.Enter(ctx, w.Size)
+}
+
+// done releases work that has ended with err. page is the response if the work is a read.
+func (a *admitter) done(t *admission.Ticket, w work, page *store.Page, err error) {
+	if w.query != 0 && err == nil {
+		w.Size = admission.SizeOf(page)
+		a.sizeOf(w.query).Store(w.query>>32<<32 | uint64(w.Size))
+	}
+	t.Done(max(w.Size, 0), err)
+}
+
+// maxWrites returns how many writes of a lane may be in progress. The default leaves a quarter of the bulkhead to
+// other calls, and any limit stays within the window of an exactly-once session.
+func (b Bulkhead) maxWrites() int {
+	calls := sequence.Window
+	if !b.Off {
+		calls = min(calls, int(b.Calls))
+	}
+	return max(calls*3/4, 128)
+}
+
+// tryAdmitted is try, after the attempt was admitted. A call holds no ticket between its attempts, so calls that look
+// for a leader hold up no others. It chooses its node afterwards, because nodes may fail while it waits.
+func (k *call) tryAdmitted(ctx context.Context) (failed failure, ok bool) {
+	l, w, maxCalls := lane{keyspace: k.keyspace.Name, level: k.level, needsAcks: k.needsAcks}, k.work, 0
+	if k.prefersLeader {
+		l.leader = k.c.router.Leader(k.group)
+	}
+	local := k.staysInProcess(l.leader) // then the node admits its bytes
+	if w.Class == 0 || local && w.query != 0 {
+		return k.try(ctx)
+	}
+	if local {
+		w.Size = 0
+	}
+	if w.query == 0 {
+		w.resumes, maxCalls = k.progress.maybeApplied, k.c.cfg.Resilience.Bulkhead.maxWrites()
+	}
+	ticket, err := k.c.admitter.enter(ctx, l, w, maxCalls)
+	defer ticket.Leave()
+	if err == nil {
+		err = k.takeNumber(ctx)
+	}
+	if err != nil {
+		k.rejected(ctx, err)
+		return failure{stage: notAdmitted}, false
+	}
+	if k.attempts == 0 {
+		k.retryUntil, _ = ctx.Deadline() // the wait may have extended it
+	}
+	ctx, free := ticket.Watch(ctx)
+	defer free()
+	if failed, ok = k.try(ctx); !ok {
+		err = k.progress.last
+	}
+	if !k.progress.maybeApplied {
+		k.number.Release(err)
+	}
+	var page *store.Page
+	if answer, isRead := k.Response.(*protocol.ReadAnswer); isRead {
+		page = &answer.Page
+	}
+	k.c.admitter.done(&ticket, w, page, err)
+	return failed, ok
+}
+
+// staysInProcess reports whether the call is likely to go to the node in whose process the client runs.
+func (k *call) staysInProcess(leader string) bool {
+	if k.c.local == nil || k.prefersLeader {
+		return k.c.isLocal(leader)
+	}
+	return slices.ContainsFunc(k.keyspace.Members(k.group.Shard), k.c.isLocal)
+}
+
+// takeNumber gives a write its request number. It keeps that only once it may have been applied: the numbers of
+// waiting writes would fill the session's window.
+func (k *call) takeNumber(ctx context.Context) (err error) {
+	if k.numbers == nil || k.progress.maybeApplied {
+		return nil
+	}
+	if k.number, err = k.numbers.Next(ctx); err == nil {
+		r := k.Request.(*kvpb.WriteRequest)
+		r.Session, r.Number, r.Lowest = k.number.Session, k.number.Number, k.number.Lowest
+	}
+	return err
+}
+
+// rejected notes that an attempt was not admitted. Unless the reason is overload, the error of an earlier attempt says more.
+func (k *call) rejected(ctx context.Context, err error) {
+	overloaded := errors.Is(err, store.Overloaded)
+	if overloaded || k.progress.last == noAttempt {
+		k.progress.last = store.AsError(err)
+	}
+	if overloaded {
+		k.c.note(ctx, "not admitted", waitOf(k.progress.last.RetryAfter))
+	}
+}

@@ -1,0 +1,75 @@
+package admission
+
+import (
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Class separates calls that must not wait for each other. Each class has gates of its own.
+type Class uint8
+
+const (
+	// Control keeps or releases what callers already have: leases and exactly-once sessions.
+	Control Class = iota + 1
+	SmallWrite
+	LargeWrite
+	SmallRead
+	LargeRead
+	// UnknownRead is a read whose response may have any size.
+	UnknownRead
+)
+
+// Work is the class of a call, and its size in bytes.
+type Work struct {
+	Class Class
+	Size  int
+}
+
+// OfWrite returns the work of a write.
+func OfWrite(op store.Op, r *kvpb.WriteRequest) Work {
+	size := len(r.GetValue())
+	if txn := r.GetTxn(); txn != nil {
+		size += proto.Size(txn)
+	}
+	switch {
+	case size > Small:
+		return Work{LargeWrite, size}
+	case op == store.KeepAlive, op == store.Revoke, op == store.OpenSession, op == store.CloseSession:
+		return Work{Control, size}
+	}
+	return Work{SmallWrite, size + len(r.GetKey())}
+}
+
+// OfRead returns the work of a read whose response has size bytes.
+func OfRead(size int) Work {
+	if size > Small {
+		return Work{LargeRead, size}
+	}
+	return Work{SmallRead, size}
+}
+
+// SizeOf returns the bytes of the keys and values in a page.
+func SizeOf(p *store.Page) (size int) {
+	for i := range p.Items {
+		size += len(p.Items[i].Key)
+		for _, value := range p.Items[i].Values {
+			size += len(value)
+		}
+	}
+	return size
+}
+
+// Done releases a call with size bytes that has ended with err. A failed condition takes as much work as a success.
+func (t *Ticket) Done(size int, err error) {
+	e := store.AsError(err)
+	if g := t.gate; g != nil && e != nil && e.Code == store.Overloaded { // a later gate is overloaded, so this one is too
+		g.mu.Lock()
+		g.rejectedAt = time.Now()
+		g.mu.Unlock()
+	}
+	t.release(e == nil || e.Code == store.Conflict || e.Code == store.NotFound, size)
+}
