@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/axis"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
@@ -38,7 +39,7 @@ func plots(h *history.History) []drawing {
 		return nil
 	}
 	end := max(h.Length(), time.Microsecond)
-	x := scale{to: end.Seconds(), low: plotLeft, high: plotRight}
+	x := axis.Scale{To: end.Seconds(), Low: plotLeft, High: plotRight}
 	all := countCalls(h, end)
 	width := end.Seconds() / buckets
 	per := func(of func(bucket) float64) []float64 {
@@ -108,17 +109,17 @@ func countCalls(h *history.History, end time.Duration) []bucket {
 }
 
 // Vertical scales of the plots.
-func logarithmic(lines []line) scale {
+func logarithmic(lines []line) axis.Scale {
 	low, high := extent(lines)
-	return scale{from: math.Pow(10, math.Floor(math.Log10(low))), to: math.Pow(10, math.Ceil(math.Log10(high*1.0001))), log: true}
+	return axis.Scale{From: math.Pow(10, math.Floor(math.Log10(low))), To: math.Pow(10, math.Ceil(math.Log10(high*1.0001))), Log: true}
 }
 
-func fromZero(lines []line) scale {
+func fromZero(lines []line) axis.Scale {
 	_, high := extent(lines)
-	return scale{to: roundUp(high)}
+	return axis.Scale{To: axis.RoundUp(high)}
 }
 
-func percents([]line) scale { return scale{to: 100} }
+func percents([]line) axis.Scale { return axis.Scale{To: 100} }
 
 // extent returns the smallest and the largest of the positive values, or 1 and 1 if there are none.
 func extent(lines []line) (low, high float64) {
@@ -139,9 +140,9 @@ func extent(lines []line) (low, high float64) {
 }
 
 // plot returns a drawing of lines over time.
-func plot(name string, h *history.History, x scale, vertical func([]line) scale, lines []line) drawing {
+func plot(name string, h *history.History, x axis.Scale, vertical func([]line) axis.Scale, lines []line) drawing {
 	y := vertical(lines)
-	y.low, y.high = plotBottom, plotTop
+	y.Low, y.High = plotBottom, plotTop
 	d := frame(name, x, y, "s")
 	d.shade(h, x, plotTop, plotBottom-plotTop)
 	for _, l := range lines {
@@ -152,34 +153,34 @@ func plot(name string, h *history.History, x scale, vertical func([]line) scale,
 }
 
 // frame returns a plot with its axes and without lines.
-func frame(name string, x, y scale, unit string) drawing {
+func frame(name string, x, y axis.Scale, unit string) drawing {
 	d := drawing{Name: name, Class: "plot", Width: plotWidth, Height: plotHeight}
-	for _, v := range x.ticks(6) {
-		d.Labels = append(d.Labels, label{X: x.at(v), Y: plotHeight - 6, Anchor: "middle", Text: number(v) + " " + unit})
+	for _, v := range x.Ticks(6) {
+		d.Labels = append(d.Labels, label{X: x.At(v), Y: plotHeight - 6, Anchor: "middle", Text: number(v) + " " + unit})
 	}
-	for _, v := range y.ticks(4) {
-		d.Rules = append(d.Rules, rule{plotLeft, y.at(v), plotRight, y.at(v)})
-		d.Labels = append(d.Labels, label{X: plotLeft - 8, Y: y.at(v) + 4, Anchor: "end", Text: number(v)})
+	for _, v := range y.Ticks(4) {
+		d.Rules = append(d.Rules, rule{plotLeft, y.At(v), plotRight, y.At(v)})
+		d.Labels = append(d.Labels, label{X: plotLeft - 8, Y: y.At(v) + 4, Anchor: "end", Text: number(v)})
 	}
 	return d
 }
 
 // linePath returns a path along the middles of the buckets, interrupted at gaps. A value between
 // two gaps is a short line.
-func linePath(values []float64, x, y scale) string {
+func linePath(values []float64, x, y axis.Scale) string {
 	var path strings.Builder
-	half := (x.high - x.low) / float64(len(values)) / 2
+	half := (x.High - x.Low) / float64(len(values)) / 2
 	open := false
 	for i, v := range values {
 		if math.IsNaN(v) {
 			open = false
 			continue
 		}
-		at := x.low + half*float64(2*i+1)
+		at := x.Low + half*float64(2*i+1)
 		if open {
-			fmt.Fprintf(&path, "L%.1f %.1f", at, y.at(v))
+			fmt.Fprintf(&path, "L%.1f %.1f", at, y.At(v))
 		} else {
-			fmt.Fprintf(&path, "M%.1f %.1fh%.1f", at-half/2, y.at(v), half)
+			fmt.Fprintf(&path, "M%.1f %.1fh%.1f", at-half/2, y.At(v), half)
 		}
 		open = true
 	}
@@ -197,8 +198,8 @@ func staleness(all []check.Ages) *drawing {
 	for _, a := range all {
 		most = max(most, a.Behind[len(a.Behind)-1])
 	}
-	x := scale{from: 0.1, to: math.Pow(10, math.Ceil(math.Log10(float64(most.Microseconds())/1000))), low: plotLeft, high: plotRight, log: true}
-	y := scale{to: 100, low: plotBottom, high: plotTop}
+	x := axis.Scale{From: 0.1, To: math.Pow(10, math.Ceil(math.Log10(float64(most.Microseconds())/1000))), Low: plotLeft, High: plotRight, Log: true}
+	y := axis.Scale{To: 100, Low: plotBottom, High: plotTop}
 	d := frame("Reads that were behind by at most this time, %", x, y, "ms")
 	for i, a := range all[:min(len(all), 12)] {
 		class := fmt.Sprintf("line c%d", i%6)
@@ -209,17 +210,17 @@ func staleness(all []check.Ages) *drawing {
 }
 
 // distributionPath returns the path of a cumulative distribution, in 200 steps of the scale.
-func distributionPath(behind []time.Duration, x, y scale) string {
+func distributionPath(behind []time.Duration, x, y axis.Scale) string {
 	var path strings.Builder
 	const n = 200
 	for i := range n + 1 {
-		v := x.from * math.Pow(x.to/x.from, float64(i)/n)
+		v := x.From * math.Pow(x.To/x.From, float64(i)/n)
 		count, _ := slices.BinarySearch(behind, time.Duration(v*float64(time.Millisecond))+1)
 		verb := "L"
 		if i == 0 {
 			verb = "M"
 		}
-		fmt.Fprintf(&path, "%s%.1f %.1f", verb, x.at(v), y.at(100*float64(count)/float64(len(behind))))
+		fmt.Fprintf(&path, "%s%.1f %.1f", verb, x.At(v), y.At(100*float64(count)/float64(len(behind))))
 	}
 	return path.String()
 }

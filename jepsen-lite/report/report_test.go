@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/axis"
 	"github.com/dialkv/dialkv/internal/testing/reporttest"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 )
@@ -186,11 +187,11 @@ func TestUnwritableDirIsAnError(t *testing.T) {
 // If t_ns comes from a wall clock, the times are far from zero. In a short drawing, a step of the
 // scale is then less than the resolution of a float64.
 func TestScaleFarFromZeroEnds(t *testing.T) {
-	s := scale{from: 9e9, to: math.Nextafter(9e9, math.Inf(1))}
-	if at := s.ticks(8); len(at) > 9 {
+	s := axis.Scale{From: 9e9, To: math.Nextafter(9e9, math.Inf(1))}
+	if at := s.Ticks(8); len(at) > 9 {
 		t.Errorf("%d ticks", len(at))
 	}
-	if at := (scale{to: 8}).ticks(8); len(at) != 9 {
+	if at := (axis.Scale{To: 8}).Ticks(8); len(at) != 9 {
 		t.Errorf("0 to 8: %v", at)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/axis"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -43,59 +44,6 @@ type mark struct{ Class, Path, Title string }
 // swatch is an entry of the legend.
 type swatch struct{ Class, Text string }
 
-// scale maps values to coordinates.
-type scale struct {
-	from, to  float64 // values
-	low, high float64 // coordinates
-	log       bool
-}
-
-func (s scale) at(v float64) float64 {
-	v = min(max(v, s.from), s.to)
-	from, to := s.from, s.to
-	if s.log {
-		v, from, to = math.Log(v), math.Log(from), math.Log(to)
-	}
-	if to <= from {
-		return s.low
-	}
-	return s.low + (s.high-s.low)*(v-from)/(to-from)
-}
-
-func (s scale) time(t time.Duration) float64 { return s.at(t.Seconds()) }
-
-// ticks returns about n round values on the scale. On a logarithmic scale it returns the powers of
-// ten.
-func (s scale) ticks(n int) (at []float64) {
-	if s.log {
-		for p := math.Ceil(math.Log10(s.from) - 1e-9); p <= math.Log10(s.to)+1e-9; p++ {
-			at = append(at, math.Pow(10, p))
-		}
-		return at
-	}
-	if s.to <= s.from {
-		return []float64{s.from}
-	}
-	step := roundUp((s.to - s.from) / float64(n))
-	// Count from 0: in a float64 far from 0, adding a small step would change nothing.
-	first := math.Ceil(s.from/step - 1e-9)
-	for i := 0; i <= n && (first+float64(i))*step <= s.to+step*1e-9; i++ {
-		at = append(at, (first+float64(i))*step)
-	}
-	return at
-}
-
-// roundUp returns the next of the numbers 1, 2, 5, 10, 20 and so on.
-func roundUp(v float64) float64 {
-	unit := math.Pow(10, math.Floor(math.Log10(v)))
-	for _, m := range []float64{1, 2, 5} {
-		if m*unit >= v {
-			return m * unit
-		}
-	}
-	return 10 * unit
-}
-
 // number formats a value with at most six digits.
 func number(v float64) string { return fmt.Sprintf("%.6g", v+0) } // + 0: no "-0"
 
@@ -103,16 +51,16 @@ func number(v float64) string { return fmt.Sprintf("%.6g", v+0) } // + 0: no "-0
 const maxBands = 300
 
 // shade shades the time of every fault that overlaps the scale.
-func (d *drawing) shade(h *history.History, x scale, top, height float64) {
+func (d *drawing) shade(h *history.History, x axis.Scale, top, height float64) {
 	for _, w := range h.Faults {
-		if w.Stop.Seconds() < x.from || w.Start.Seconds() > x.to {
+		if w.Stop.Seconds() < x.From || w.Start.Seconds() > x.To {
 			continue
 		}
 		if len(d.Bands) == maxBands {
 			return
 		}
-		at := x.time(w.Start)
-		d.Bands = append(d.Bands, band{X: at, Y: top, W: max(1, x.time(w.Stop)-at), H: height, Title: window(w)})
+		at := x.Time(w.Start)
+		d.Bands = append(d.Bands, band{X: at, Y: top, W: max(1, x.Time(w.Stop)-at), H: height, Title: window(w)})
 	}
 }
 

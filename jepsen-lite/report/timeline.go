@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/axis"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
@@ -33,17 +34,17 @@ func newTimeline(h *history.History, around []int64, order *check.Order) timelin
 	if len(ops) == 0 {
 		return t
 	}
-	x := scale{from: ops[0].Start.Seconds(), low: left, high: t.Width - 20}
+	x := axis.Scale{From: ops[0].Start.Seconds(), Low: left, High: t.Width - 20}
 	for _, op := range ops {
-		x.from, x.to = min(x.from, op.Start.Seconds()), max(x.to, op.Stop.Seconds())
+		x.From, x.To = min(x.From, op.Start.Seconds()), max(x.To, op.Stop.Seconds())
 	}
-	x.to = max(x.to, x.from+1e-6)
+	x.To = max(x.To, x.From+1e-6)
 	rows := t.lanes(ops)
 	t.Height = top + lane*float64(len(t.Labels)) + 20
 	t.shade(h, x, 0, t.Height-20)
-	for _, at := range x.ticks(8) {
-		t.Rules = append(t.Rules, rule{x.at(at), top - 6, x.at(at), t.Height - 18})
-		t.Labels = append(t.Labels, label{X: x.at(at), Y: t.Height - 4, Anchor: "middle", Text: number(at) + " s"})
+	for _, at := range x.Ticks(8) {
+		t.Rules = append(t.Rules, rule{x.At(at), top - 6, x.At(at), t.Height - 18})
+		t.Labels = append(t.Labels, label{X: x.At(at), Y: t.Height - 4, Anchor: "middle", Text: number(at) + " s"})
 	}
 	for _, op := range ops {
 		if y, ok := rows[client(op)]; ok {
@@ -54,14 +55,14 @@ func newTimeline(h *history.History, around []int64, order *check.Order) timelin
 }
 
 // bar draws an operation and, if order has it, the point at which it may have taken effect.
-func (t *timeline) bar(op *history.Op, x scale, y float64, witness bool, order *check.Order) {
-	from := x.time(op.Start)
-	t.Marks = append(t.Marks, opMark(op, from, y, max(2, x.time(op.Stop)-from), witness))
+func (t *timeline) bar(op *history.Op, x axis.Scale, y float64, witness bool, order *check.Order) {
+	from := x.Time(op.Start)
+	t.Marks = append(t.Marks, opMark(op, from, y, max(2, x.Time(op.Stop)-from), witness))
 	if order == nil {
 		return
 	}
 	if point, known := order.Points[op.ID]; known {
-		t.Marks = append(t.Marks, mark{"point", dot(x.time(point), y+thick/2, 3), fmt.Sprintf("op %d can have taken effect at %s", op.ID, at(point))})
+		t.Marks = append(t.Marks, mark{"point", dot(x.Time(point), y+thick/2, 3), fmt.Sprintf("op %d can have taken effect at %s", op.ID, at(point))})
 	} else if _, lost := slices.BinarySearch(order.Lost, op.ID); lost {
 		t.Marks = append(t.Marks, mark{"lost", dot(from, y+thick/2, 6), fmt.Sprintf("op %d does not fit into the longest order found", op.ID)})
 	}

@@ -1,6 +1,7 @@
 package kvbench
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"html/template"
@@ -9,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/axis"
 )
 
 //go:embed page.html
@@ -89,18 +92,18 @@ func (v *pageView) latencyChart() chart {
 		}
 	}
 	low, high := math.Floor(math.Log10(max(min(least, most), 0.001))), math.Ceil(math.Log10(max(most, 0.01)))
-	x := scale{0, math.Ceil(nines), plotLeft, plotRight}
-	y := scale{low, max(high, low+1), plotBottom, plotTop}
-	for n := 0.0; n <= x.to; n++ {
-		c.X = append(c.X, tick{x.at(n), percentileName(int(n))})
+	x := axis.Scale{To: math.Ceil(nines), Low: plotLeft, High: plotRight}
+	y := axis.Scale{From: low, To: max(high, low+1), Low: plotBottom, High: plotTop}
+	for n := 0.0; n <= x.To; n++ {
+		c.X = append(c.X, tick{x.At(n), percentileName(int(n))})
 	}
-	for n := low; n <= y.to; n++ {
-		c.Y = append(c.Y, tick{y.at(n), number(math.Pow(10, n))})
+	for n := low; n <= y.To; n++ {
+		c.Y = append(c.Y, tick{y.At(n), number(math.Pow(10, n))})
 	}
 	for _, r := range v.Runs {
 		var points []string
 		for _, q := range r.Curve {
-			points = append(points, fmt.Sprintf("%.1f,%.1f", x.at(ninesOf(q.Percentile)), y.at(math.Log10(max(q.MS, 0.001)))))
+			points = append(points, fmt.Sprintf("%.1f,%.1f", x.At(ninesOf(q.Percentile)), y.At(math.Log10(max(q.MS, 0.001)))))
 		}
 		c.Lines = append(c.Lines, chartLine{r.Name, r.Colour, strings.Join(points, " ")})
 	}
@@ -127,44 +130,23 @@ func (v *pageView) overTime(title, about string, value func(Second) float64) cha
 			end, most = max(end, s.At), max(most, value(s))
 		}
 	}
-	step := niceStep(most)
-	x := scale{0, end, plotLeft, plotRight}
-	y := scale{0, step * max(math.Ceil(most/step), 1), plotBottom, plotTop}
+	step := axis.RoundUp(cmp.Or(most/6, 1))
+	x := axis.Scale{To: end, Low: plotLeft, High: plotRight}
+	y := axis.Scale{To: step * max(math.Ceil(most/step), 1), Low: plotBottom, High: plotTop}
 	for at, by := 0.0, math.Max(1, math.Ceil(end/10)); at <= end; at += by {
-		c.X = append(c.X, tick{x.at(at), number(at) + " s"})
+		c.X = append(c.X, tick{x.At(at), number(at) + " s"})
 	}
-	for at := 0.0; at <= y.to+step/2; at += step {
-		c.Y = append(c.Y, tick{y.at(at), number(at)})
+	for at := 0.0; at <= y.To+step/2; at += step {
+		c.Y = append(c.Y, tick{y.At(at), number(at)})
 	}
 	for _, r := range v.Runs {
 		var points []string
 		for _, s := range r.Seconds {
-			points = append(points, fmt.Sprintf("%.1f,%.1f", x.at(s.At), y.at(value(s))))
+			points = append(points, fmt.Sprintf("%.1f,%.1f", x.At(s.At), y.At(value(s))))
 		}
 		c.Lines = append(c.Lines, chartLine{r.Name, r.Colour, strings.Join(points, " ")})
 	}
 	return c
-}
-
-// scale maps values to positions on one axis of the plot.
-type scale struct{ from, to, begin, end float64 }
-
-func (s scale) at(v float64) float64 {
-	return math.Round((s.begin+(v-s.from)/(s.to-s.from)*(s.end-s.begin))*10) / 10
-}
-
-// niceStep returns a step of 1, 2 or 5 times a power of ten that divides most into about five parts.
-func niceStep(most float64) float64 {
-	if most <= 0 {
-		return 1
-	}
-	power := math.Pow(10, math.Floor(math.Log10(most/4)))
-	for _, m := range []float64{1, 2, 5} {
-		if most/(m*power) <= 6 {
-			return m * power
-		}
-	}
-	return 10 * power
 }
 
 func number(v float64) string { return strconv.FormatFloat(v, 'g', 6, 64) }
