@@ -7,6 +7,7 @@
 //	go run . -ops put -clients 1  # one row
 //	go run . -full -markdown      # the first table of docs/speed.md
 //	go run . -regions -markdown   # three regions, 80 ms apart, about 6 minutes
+//	go run . -overload plot.svg   # up to ten times the capacity, about 5 minutes
 //	go run . -storage -markdown   # large values, the last release, and bytes on disk
 //	go run . -scale -markdown     # a million keys, many groups and queues
 //	go run . -growth -markdown    # new nodes, backups and imports
@@ -71,7 +72,7 @@ func exit(err error) {
 }
 
 func run(ctx context.Context, o options) (err error) {
-	if o.rows = withoutMissingPeers(o.rows); len(o.rows)+len(o.regions) == 0 {
+	if o.rows = withoutMissingPeers(o.rows); len(o.rows)+len(o.regions) == 0 && o.overload == "" {
 		return errors.New("nothing is left to compare with")
 	}
 	dir, err := os.MkdirTemp(o.dir, "dialkv-bench-")
@@ -83,6 +84,9 @@ func run(ctx context.Context, o options) (err error) {
 	p, err := build(ctx, cmp.Or(o.profile, dir), slices.ContainsFunc(o.rows, against(release)))
 	if err != nil {
 		return err
+	}
+	if o.overload != "" {
+		return runOverload(ctx, o, p, filepath.Join(dir, "overload"))
 	}
 	if o.regions != nil {
 		return runRegions(ctx, o, p, filepath.Join(dir, "regions"))

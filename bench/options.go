@@ -18,6 +18,7 @@ import (
 type options struct {
 	rows     []row       // without results
 	regions  []regionRow // in place of rows
+	overload string      // the file of the plot about overload, in place of rows
 	time     time.Duration
 	rounds   int
 	wait     time.Duration
@@ -122,6 +123,7 @@ func parse(args []string) (o options, err error) {
 	callsTable := f.Bool("calls", false, "run the rows about watches, locks, scans and other calls, about 8 minutes, in place of -clients and -value; -ops selects among them; the defaults are then -rounds 3 -time 1.5s")
 	scaleTable := f.Bool("scale", false, "run the rows about a million keys, many groups and queues, about 25 minutes, in place of -ops, -clients, -value and -keys; the defaults are then -rounds 3 -time 3s")
 	regionsTable := f.Bool("regions", false, "run the rows about three regions, about 6 minutes; -ops selects among "+strings.Join(regionRowNames(), ",")+"; a round is one stop and seven elections; the defaults are then -rounds 3 -time 8s")
+	f.StringVar(&o.overload, "overload", "", "offer dialkv and etcd up to ten times their capacity, about 5 minutes, and write the plot to this SVG `file`")
 	f.DurationVar(&o.time, "time", 5*time.Second, "how long each run counts, after a warm-up of "+warmUp.String())
 	f.IntVar(&o.rounds, "rounds", 5, "runs of each system and row; the medians are printed")
 	f.DurationVar(&o.wait, "wait", time.Minute, "how long space and ap-space wait after their single run, before they count the bytes, and grow after balancing; how long warm-stale reads before it counts")
@@ -145,8 +147,10 @@ func parse(args []string) (o options, err error) {
 		err = errors.New("-rounds, -time and -wait must be above 0")
 	case given["keys"] && (*keys < 1 || *keys > 100_000_000):
 		err = fmt.Errorf("-keys %d: a number between 1 and 100000000", *keys)
+	case o.overload != "":
+		err = allowOnly(given, "overload", "time", "markdown", "dir")
 	case *regionsTable:
-		err = o.chooseRegions(given, *ops)
+		err = cmp.Or(allowOnly(given, "regions", "ops", "rounds", "time", "markdown", "dir"), o.chooseRegions(given, *ops))
 	case *fullTable && (chosen || given["keys"] || *storageTable):
 		err = errors.New("-full has rows of its own: leave out -ops, -clients, -value, -keys and -storage")
 	case *storageTable && chosen:
@@ -175,13 +179,18 @@ func parse(args []string) (o options, err error) {
 	return o, err
 }
 
-// chooseRegions sets the rows and the defaults of -regions.
-func (o *options) chooseRegions(given map[string]bool, ops string) (err error) {
+// allowOnly returns an error if a flag was given that is not among names. The first name selects the table.
+func allowOnly(given map[string]bool, names ...string) error {
 	for name := range given {
-		if !slices.Contains([]string{"regions", "ops", "rounds", "time", "markdown", "dir"}, name) {
-			return fmt.Errorf("-regions cannot be combined with -%s", name)
+		if !slices.Contains(names, name) {
+			return fmt.Errorf("-%s cannot be combined with -%s", names[0], name)
 		}
 	}
+	return nil
+}
+
+// chooseRegions sets the rows and the defaults of -regions.
+func (o *options) chooseRegions(given map[string]bool, ops string) (err error) {
 	if !given["rounds"] {
 		o.rounds = 3
 	}

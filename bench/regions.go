@@ -75,20 +75,11 @@ const regionsLegend = "× is the multiple of the limit. A local call needs no ot
 
 // runRegions measures the rows about regions, and prints those that it has finished.
 func runRegions(ctx context.Context, o options, p programs, dir string) error {
-	var versions []string
-	startPeer := func(ctx context.Context, p programs, dir string) (regional, error) {
-		s, err := startEtcd(ctx, p, dir)
-		if err != nil {
-			return nil, err
-		}
-		versions = []string{s.version()}
-		return s.(regional), nil
-	}
 	results := map[string][][]string{} // lines of the table, by the name of the row
 	var err error
 	for _, c := range []regionCluster{
 		{"dialkv", equalDistances, startRegionalDialkv},
-		{"etcd", equalDistances, startPeer},
+		{"etcd", equalDistances, startRegionalEtcd},
 		{"dialkv", unequalDistances, startRegionalDialkv},
 	} {
 		err = errors.Join(err, c.measure(ctx, o, p, dir, results))
@@ -97,12 +88,17 @@ func runRegions(ctx context.Context, o options, p programs, dir string) error {
 	for _, r := range o.regions {
 		table = append(table, results[r.name]...)
 	}
+	return errors.Join(err, o.printTable(table, regionsLegend))
+}
+
+// printTable prints a table, its legend and the machine.
+func (o options) printTable(table [][]string, legend string) error {
 	write := writeColumns
 	if o.markdown {
 		write = writeMarkdown
 	}
-	err = errors.Join(err, write(os.Stdout, table))
-	fmt.Printf("\n%s\n%s.\n", regionsLegend, measuredOn(versions))
+	err := write(os.Stdout, table)
+	fmt.Printf("\n%s\n%s.\n", legend, measuredOn([]string{new(etcd).version()}))
 	return err
 }
 
@@ -113,15 +109,15 @@ type regionCluster struct {
 	start     func(context.Context, programs, string) (regional, error)
 }
 
-// measure starts the cluster in dir, adds a line to results for each of its rows, stops it and removes dir.
-func (c regionCluster) measure(ctx context.Context, o options, p programs, dir string, results map[string][][]string) (err error) {
-	rows := slices.DeleteFunc(slices.Clone(o.regions), func(r regionRow) bool {
-		return r.distances != c.distances || c.name == etcdCluster.name && !r.withEtcd
-	})
-	if len(rows) == 0 {
-		return nil
-	}
-	p.wan = &wan{roundTrips: c.distances}
+func startRegionalEtcd(ctx context.Context, p programs, dir string) (regional, error) {
+	s, err := startEtcd(ctx, p, dir)
+	r, _ := s.(regional) // nil after an error
+	return r, err
+}
+
+// with starts the cluster in dir, calls use, stops the cluster and removes dir.
+func (c regionCluster) with(ctx context.Context, p programs, dir string, bandwidth int, use func(regional) error) (err error) {
+	p.wan = &wan{roundTrips: c.distances, bandwidth: bandwidth}
 	defer p.wan.running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -130,19 +126,32 @@ func (c regionCluster) measure(ctx context.Context, o options, p programs, dir s
 		return errors.Join(err, os.RemoveAll(dir))
 	}
 	defer func() { err = errors.Join(err, s.stop(), os.RemoveAll(dir)) }()
-	for _, r := range rows {
-		run, began := &regionRun{system: s, time: o.time, rounds: o.rounds}, time.Now()
-		if err := cmp.Or(r.measure(run, ctx), ctx.Err()); err != nil {
-			return fmt.Errorf("%s, %s: %w", c.name, r.title, err)
-		}
-		line := append([]string{r.title + run.remark, c.name, r.limit}, run.cells()...)
-		results[r.name] = append(results[r.name], line)
-		fmt.Fprintf(os.Stderr, "%v: %s\n", time.Since(began).Round(time.Second), strings.Join(line, " | "))
-		if len(run.failures) > 0 {
-			fmt.Fprintln(os.Stderr, "  first failure:", run.failures[0])
-		}
+	return use(s)
+}
+
+// measure adds a line to results for each row of the cluster.
+func (c regionCluster) measure(ctx context.Context, o options, p programs, dir string, results map[string][][]string) error {
+	rows := slices.DeleteFunc(slices.Clone(o.regions), func(r regionRow) bool {
+		return r.distances != c.distances || c.name == etcdCluster.name && !r.withEtcd
+	})
+	if len(rows) == 0 {
+		return nil
 	}
-	return nil
+	return c.with(ctx, p, dir, 0, func(s regional) error {
+		for _, r := range rows {
+			run, began := &regionRun{system: s, time: o.time, rounds: o.rounds}, time.Now()
+			if err := cmp.Or(r.measure(run, ctx), ctx.Err()); err != nil {
+				return fmt.Errorf("%s, %s: %w", c.name, r.title, err)
+			}
+			line := append([]string{r.title + run.remark, c.name, r.limit}, run.cells()...)
+			results[r.name] = append(results[r.name], line)
+			fmt.Fprintf(os.Stderr, "%v: %s\n", time.Since(began).Round(time.Second), strings.Join(line, " | "))
+			if len(run.failures) > 0 {
+				fmt.Fprintln(os.Stderr, "  first failure:", run.failures[0])
+			}
+		}
+		return nil
+	})
 }
 
 // samples are the results of a row for one system. Its methods add and failed are safe for concurrent use.

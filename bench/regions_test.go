@@ -19,7 +19,7 @@ func TestRelayDelaysMessagesWithoutQueueingThem(t *testing.T) {
 		defer time.Sleep(time.Second) // the close is delayed too
 		defer caller.Close()
 		go func() { _, _ = io.Copy(server, server) }()
-		go relay(t.Context(), near, func() (net.Conn, error) { return far, nil }, func([]byte) time.Duration { return roundTrip })
+		go new(wan).relay(t.Context(), near, func() (net.Conn, error) { return far, nil }, func([]byte) time.Duration { return roundTrip })
 		for _, want := range []time.Duration{2 * roundTrip, roundTrip} {
 			began := time.Now()
 			for range 5 {

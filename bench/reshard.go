@@ -48,7 +48,7 @@ func reshard(ctx context.Context, r row, d *dialkv) ([]row, error) {
 	}
 	defer c.Close()
 	keyspace, began := c.Keyspace(d.mode), time.Now()
-	stop := startOpenLoop(ctx, func() error {
+	stop := startOpenLoop(ctx, steadyRate, func() error {
 		value := make([]byte, r.Value)
 		_, _ = newRandom().Read(value)
 		_, err := keyspace.Put(ctx, key(r.Value, rand.IntN(r.Keys)), value)
@@ -70,14 +70,14 @@ func reshard(ctx context.Context, r row, d *dialkv) ([]row, error) {
 	return []row{r}, nil
 }
 
-// startOpenLoop starts calls at the steady rate, whether or not earlier ones have returned. A call is timed from when
+// startOpenLoop starts rate calls per second, whether or not earlier ones have returned. A call is timed from when
 // it was due, even if it fails, and is not repeated.
-func startOpenLoop(ctx context.Context, call func() error) (stop func() *samples) {
+func startOpenLoop(ctx context.Context, rate float64, call func() error) (stop func() *samples) {
 	ctx, cancel := context.WithCancel(ctx)
 	var s samples
 	var calls sync.WaitGroup
 	calls.Go(func() {
-		for due := time.Now(); sleep.For(ctx, time.Until(due)) == nil; due = due.Add(time.Second / steadyRate) {
+		for due := time.Now(); sleep.For(ctx, time.Until(due)) == nil; due = due.Add(time.Duration(float64(time.Second) / rate)) {
 			calls.Go(func() {
 				s.failed(call())
 				s.add(time.Since(due), time.Second)

@@ -28,7 +28,8 @@ func (r roundTrips) between(a, b int) time.Duration {
 // apply to etcd.
 type wan struct {
 	roundTrips
-	running sync.WaitGroup // the goroutines of the proxies
+	bandwidth int            // bytes per second of each connection between regions; 0 is unlimited
+	running   sync.WaitGroup // the goroutines of the proxies
 }
 
 // proxy returns an address that leads to the target in a region, until ctx ends. from returns the region of a caller,
@@ -47,7 +48,7 @@ func (w *wan) proxy(ctx context.Context, target string, region int, from func(fi
 	roundTrip := func(first []byte) time.Duration { return w.between(from(first), region) }
 	w.running.Go(func() {
 		for caller, err := l.Accept(); err == nil; caller, err = l.Accept() {
-			w.running.Go(func() { relay(ctx, caller, dial, roundTrip) })
+			w.running.Go(func() { w.relay(ctx, caller, dial, roundTrip) })
 		}
 	})
 	return l.Addr().String(), nil
@@ -58,7 +59,7 @@ func inRegion(region int) func([]byte) int { return func([]byte) int { return re
 
 // relay connects a caller to a server until either closes, or ctx ends. The caller must send first. A new connection
 // costs one more round trip, like the handshake of TCP.
-func relay(ctx context.Context, caller net.Conn, dial func() (net.Conn, error), roundTripOf func(first []byte) time.Duration) {
+func (w *wan) relay(ctx context.Context, caller net.Conn, dial func() (net.Conn, error), roundTripOf func(first []byte) time.Duration) {
 	defer caller.Close()
 	defer context.AfterFunc(ctx, func() { _ = caller.Close() })()
 	first := make([]byte, 4096)
@@ -75,14 +76,14 @@ func relay(ctx context.Context, caller net.Conn, dial func() (net.Conn, error), 
 		return
 	}
 	var directions sync.WaitGroup
-	directions.Go(func() { copyDelayed(server, io.MultiReader(bytes.NewReader(first[:n]), caller), roundTrip/2) })
+	directions.Go(func() { w.copyDelayed(server, io.MultiReader(bytes.NewReader(first[:n]), caller), roundTrip/2) })
 	time.Sleep(roundTrip / 2) // the server has accepted the connection only now
-	copyDelayed(caller, server, roundTrip/2)
+	w.copyDelayed(caller, server, roundTrip/2)
 	directions.Wait()
 }
 
 // copyDelayed writes each chunk a fixed time after it was read, and then closes to.
-func copyDelayed(to io.WriteCloser, from io.Reader, delay time.Duration) {
+func (w *wan) copyDelayed(to io.WriteCloser, from io.Reader, delay time.Duration) {
 	type chunk struct {
 		data []byte
 		due  time.Time
@@ -90,8 +91,13 @@ func copyDelayed(to io.WriteCloser, from io.Reader, delay time.Duration) {
 	inFlight := make(chan chunk, 1024)
 	go func() {
 		defer close(inFlight)
+		var free time.Time // when the link has carried all chunks so far
 		for buffer := make([]byte, 32<<10); ; {
 			n, err := from.Read(buffer)
+			if w.bandwidth > 0 && delay > 0 { // the link makes up for timers that are up to 5 ms late
+				free = time.Now().Add(max(time.Until(free), -5*time.Millisecond) + time.Duration(n)*time.Second/time.Duration(w.bandwidth))
+				time.Sleep(time.Until(free))
+			}
 			inFlight <- chunk{bytes.Clone(buffer[:n]), time.Now().Add(delay)}
 			if err != nil {
 				return
