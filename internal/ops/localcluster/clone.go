@@ -17,6 +17,7 @@ func (m *Memory) Clone(ctx context.Context, name string) (ended <-chan error, er
 	if err != nil {
 		return nil, err
 	}
+	m.diskFaultsOf(name).copied.Store(true)
 	clone, err := m.open(ctx, name, r.disk.CrashClone(vfs.CrashCloneCfg{}), endpoint, m.seeds(name))
 	if err != nil {
 		return nil, err
@@ -40,6 +41,7 @@ func (m *Memory) FailOver(name string) (resume func(ctx context.Context) error, 
 	if err != nil {
 		return nil, err
 	}
+	m.diskFaultsOf(name).copied.Store(true)
 	reconnect := m.net.Hang(r.endpoint)
 	m.markDown(name, r, r.disk.CrashClone(vfs.CrashCloneCfg{}))
 	m.mu.Lock()

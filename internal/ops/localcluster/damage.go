@@ -19,6 +19,7 @@ func (m *Memory) Damage(name string, do engine.Damage) (where string, err error)
 	if disk == nil {
 		return "", notDown(name)
 	}
+	m.diskFaultsOf(name).damaged.Store(true)
 	return do(disk, dataOf(name))
 }
 

@@ -8,15 +8,21 @@ import (
 )
 
 func TestOnlyDamagedOrOutdatedNodesMayExit(t *testing.T) {
-	for err, want := range map[error]bool{
-		&store.Error{Code: store.Corrupt}: true,
-		&store.Error{Code: store.Denied}:  true,
-		&store.Error{Code: store.Unavailable, Msg: "the group was recovered from another node"}: true,
-		&store.Error{Code: store.Unavailable, Msg: "the replica is stopping"}:                   false,
-		cp.ErrStuck: false,
+	var intact, copied, damaged diskFaults
+	copied.copied.Store(true)
+	damaged.damaged.Store(true)
+	type intended struct{ intact, copied, damaged bool }
+	for err, want := range map[error]intended{
+		&store.Error{Code: store.Corrupt}:                                                       {damaged: true},
+		&store.Error{Code: store.Denied}:                                                        {copied: true, damaged: true},
+		&store.Error{Code: store.Denied, Msg: "the node n1 was removed from the cluster"}:       {true, true, true},
+		&store.Error{Code: store.Unavailable, Msg: "the group was recovered from another node"}: {true, true, true},
+		&store.Error{Code: store.Unavailable, Msg: "the replica is stopping"}:                   {},
+		cp.ErrStuck: {},
 	} {
-		if got := exitIsIntended(err); got != want {
-			t.Errorf("%v: intended is %v", err, got)
+		got := intended{exitIsIntended(err, &intact), exitIsIntended(err, &copied), exitIsIntended(err, &damaged)}
+		if got != want {
+			t.Errorf("%v: got %+v, want %+v", err, got, want)
 		}
 	}
 }

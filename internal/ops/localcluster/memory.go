@@ -244,7 +244,7 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 		case errors.Is(r.err, engine.ErrWrongCache):
 			m.wrongCache.CompareAndSwap(nil, new(fmt.Errorf("%s: %w", name, r.err)))
 		case r.err == nil, life.Err() != nil, r.killed.Load(), diskErrors() > before:
-		case !exitIsIntended(r.err):
+		case !exitIsIntended(r.err, faults):
 			m.unexpectedExit.CompareAndSwap(nil, new(fmt.Errorf("%s: %w", name, r.err)))
 		}
 	}()
@@ -268,10 +268,12 @@ func (m *Memory) UnexpectedExit() error {
 	return nil
 }
 
-// exitIsIntended reports whether a node has exited because its data is damaged or outdated, as
-// docs/disaster-recovery.md describes.
-func exitIsIntended(err error) bool {
-	return errors.Is(err, store.Denied) || errors.Is(err, store.Corrupt) || strings.Contains(err.Error(), "recovered from another node")
+// exitIsIntended reports whether a node has exited as docs/disaster-recovery.md describes: it was removed, a
+// recovery has left it behind, or the error matches a fault that was injected into its own disk.
+func exitIsIntended(err error, disk *diskFaults) bool {
+	mayBeDenied := disk.damaged.Load() || disk.copied.Load() || strings.Contains(err.Error(), "was removed from the cluster")
+	return errors.Is(err, store.Denied) && mayBeDenied || errors.Is(err, store.Corrupt) && disk.damaged.Load() ||
+		strings.Contains(err.Error(), "recovered from another node")
 }
 
 func (m *Memory) awaitReady(ctx context.Context, name string) error {
@@ -538,6 +540,7 @@ func (m *Memory) Wipe(name string) error {
 	if m.disks[name] == nil {
 		return notDown(name)
 	}
+	m.faults[name].damaged.Store(true)
 	m.disks[name] = vfs.NewCrashableMem()
 	return nil
 }

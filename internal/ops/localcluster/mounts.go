@@ -46,6 +46,7 @@ func (m *Memory) exchange(name string, disk *vfs.MemFS) error {
 	if m.unmounted[name] == nil {
 		m.unmounted[name] = m.disks[name]
 	}
+	m.faults[name].damaged.Store(true)
 	m.disks[name] = disk
 	return nil
 }

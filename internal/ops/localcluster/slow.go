@@ -2,6 +2,7 @@ package localcluster
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
@@ -44,6 +45,8 @@ type diskFaults struct {
 	pace     engine.Pace
 	trouble  engine.Trouble
 	capacity capacity
+	// damaged is set once the disk was damaged, emptied or set back, and copied once a second process got a copy.
+	damaged, copied atomic.Bool
 }
 
 func (m *Memory) diskFaultsOf(name string) *diskFaults {
