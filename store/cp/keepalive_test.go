@@ -44,7 +44,7 @@ func (c slowCluster) clog(rule link.Rule, puts int) (stop func()) {
 			_, _ = leader.replica.Write(ctx, store.Command{Op: store.Put, Key: "k", Value: make([]byte, store.MaxValue)})
 		})
 	}
-	time.Sleep(100 * time.Millisecond)
+	<-time.After(100 * time.Millisecond)
 	return func() { cancel(); writers.Wait() }
 }
 
@@ -125,7 +125,7 @@ func TestKeepAliveFailsIfTheLeaseMayEnd(t *testing.T) {
 		},
 		"expiry is queued": func(c slowCluster, _ uint64) error {
 			defer c.clog(link.Rule{Bandwidth: narrowest}, 1)()
-			time.Sleep(heldTTL)
+			<-time.After(heldTTL)
 			return nil
 		},
 		"partitioned": func(c slowCluster, _ uint64) error {
