@@ -75,22 +75,24 @@ func TestOneSeedAmongSilentOnesIsEnough(t *testing.T) {
 	})
 }
 
-// failingWrite returns a handler that fails with err after a delay, whatever its deadline is.
-func failingWrite(after time.Duration, err error) func() (store.Result, error) {
-	return func() (store.Result, error) { time.Sleep(after); return store.Result{}, err }
+// failingWrite is a write that fails with err after a delay, whatever its deadline is.
+type failingWrite struct {
+	after time.Duration
+	err   error
 }
 
 func TestBusyLeaderKeepsItsRank(t *testing.T) {
-	for name, fail := range map[string]func() (store.Result, error){
-		"unavailable": failingWrite(90*time.Millisecond, store.Unavailable),
-		"overloaded":  failingWrite(0, &store.Error{Code: store.Overloaded, RetryAfter: time.Second}),
-		"no response": failingWrite(time.Second, store.Unknown),
+	for name, fail := range map[string]failingWrite{
+		"unavailable": {90 * time.Millisecond, store.Unavailable},
+		"overloaded":  {0, &store.Error{Code: store.Overloaded, RetryAfter: time.Second}},
+		"no response": {time.Second, store.Unknown},
 	} {
 		world(t, store.CP, func(t *testing.T, w *cluster) {
 			w.led("n2")
 			w.nodes["n2"].write = func(_ context.Context, c store.Command) (store.Result, error) {
 				if c.Key == "late" {
-					return fail()
+					time.Sleep(fail.after)
+					return store.Result{}, fail.err
 				}
 				return store.Result{Revision: 9}, nil
 			}
@@ -108,14 +110,15 @@ func TestBusyLeaderKeepsItsRank(t *testing.T) {
 
 // The near node responds to pings and small writes, as behind a link that drops only large packets.
 func TestWritesAvoidANodeThatKeepsFailingThem(t *testing.T) {
-	for name, fail := range map[string]func() (store.Result, error){
-		"not replicated": failingWrite(time.Second, store.NotReplicated),
-		"no response":    failingWrite(2500*time.Millisecond, store.Unknown),
+	for name, fail := range map[string]failingWrite{
+		"not replicated": {time.Second, store.NotReplicated},
+		"no response":    {2500 * time.Millisecond, store.Unknown},
 	} {
 		world(t, store.AP, func(t *testing.T, w *cluster) {
 			w.nodes["n1"].write = func(_ context.Context, c store.Command) (store.Result, error) {
 				if len(c.Value) > 1400 {
-					return fail()
+					time.Sleep(fail.after)
+					return store.Result{}, fail.err
 				}
 				return store.Result{}, nil
 			}
