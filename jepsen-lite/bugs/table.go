@@ -240,7 +240,7 @@ var Missed = []Unseen{
 	},
 	{
 		"RetryAcrossPartition", "only the first write of a client goes to the silent node: the liveness phase catches that in virtual time, but must tolerate a single failure in real time",
-		"client/clienttest", "TestCallSucceedsIfAReachableNodeCanServeIt",
+		"client", "TestRejectedWriteIsNotSentToASilentNode",
 	},
 	{"M51", "the users of a workload make no administrative calls", "internal/server/node", "TestUsersReachOnlyWhatTheyMay"},
 	{"M52", fixedRights, "internal/server/node", "TestUsersReachOnlyWhatTheyMay"},
