@@ -112,6 +112,7 @@ func (k *call) tryAdmitted(ctx context.Context) (failed failure, ok bool) {
 	if k.attempts == 0 {
 		k.retryUntil, _ = ctx.Deadline() // the wait may have extended it
 	}
+	k.Expected = ticket.Size
 	ctx, free := ticket.Watch(ctx)
 	defer free()
 	if failed, ok = k.try(ctx); !ok {

@@ -124,6 +124,7 @@ func (p pinned) admittedTrip(ctx context.Context, x *transport.Exchange, l lane,
 	if err != nil {
 		return ticket, err
 	}
+	x.Expected = ticket.Size
 	ctx, free := ticket.Watch(ctx)
 	defer free()
 	return ticket, p.roundTrip(ctx, x)

@@ -150,7 +150,7 @@ func decideExchanged(op *operation, p progress, f failure, othersLeft bool) deci
 // backOff returns next with a delay, or ends the call if the deadline leaves no time for an attempt afterwards.
 func (f failure) backOff(next decision, err *store.Error) decision {
 	next.again, next.delay = true, max(min(f.wait, f.timeLeft/2), err.RetryAfter)
-	if f.timeLeft <= 2*leastBackoff || next.delay >= f.timeLeft {
+	if f.timeLeft <= 2*leastBackoff || next.delay+err.RetryAfter/2 >= f.timeLeft { // a busy node needs time even to reject
 		return decision{}
 	}
 	return next

@@ -39,7 +39,7 @@ type Query struct {
 	LastPage bool
 	// PageBytes, if it is not 0, lowers the size at which a page ends early from 1 MiB. A page has at least one item.
 	// On a first page it also makes the node keep the view for ten minutes between pages, because the caller's link
-	// may be slow. A read of one key fails with TooLarge if its values are larger. Nodes of earlier releases ignore it.
+	// may be slow. A read of one key fails with TooLarge if its item is larger. Nodes of earlier releases ignore it.
 	PageBytes uint32
 	// Leases reads the leases of the group in place of keys, in the order of their IDs. cp only.
 	Leases bool

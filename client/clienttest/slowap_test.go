@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"net/http/httptest"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -235,4 +236,27 @@ func TestAPReplicaIsStalledOnlyWhileGossipWorks(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAPWritesThatOutrunAReplicaUseBoundedMemoryAndDisk(t *testing.T) {
+	linktest.Large(t)
+	withAPCluster(t, 1, 1<<20, func(a *apCluster) {
+		a.faults(link.Rule{From: link.Any, To: "n3", Bandwidth: 200_000})
+		write := func(megabytes int) (heap int64) { // the disks are in the heap too
+			for i := range 20 * megabytes {
+				a.must(a.put(i%20, 50_000))
+				time.Sleep(25 * time.Millisecond)
+			}
+			var m runtime.MemStats
+			runtime.GC()
+			runtime.GC() // empties the pools
+			runtime.ReadMemStats(&m)
+			return int64(m.HeapAlloc)
+		}
+		before := write(25)
+		grown := write(40) - before
+		if t.Logf("two copies of 40 MB took %d MB", grown/1e6); grown > 50e6 {
+			t.Fail()
+		}
+	})
 }

@@ -61,6 +61,8 @@ type Gate struct {
 
 // Ticket belongs to an admitted call. The zero value belongs to none, and its methods do nothing.
 type Ticket struct {
+	// Size is the size of the call. It remains Usual while calls are slow, because a wrong guess would be costly.
+	Size         int
 	gate         *Gate
 	cost, stalls int
 	began        time.Time
@@ -105,10 +107,13 @@ func (g *Gate) arrive(now time.Time, size int) Ticket {
 	if g.calls == 0 {
 		g.burstAt, g.burst = now, 0
 	}
+	t := Ticket{Size: size, gate: g, cost: callBytes + size, allowed: horizon}
 	if size == Usual {
-		size = g.usualSize
+		if t.cost = callBytes + g.usualSize; g.usualTime < horizon/5 {
+			t.Size = g.usualSize
+		}
 	}
-	return Ticket{gate: g, cost: callBytes + size, allowed: horizon}
+	return t
 }
 
 // fits is the rule of admission.

@@ -7,13 +7,18 @@ package budget
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -26,6 +31,7 @@ type Budget struct {
 	limit    int64
 	patience time.Duration
 	used     atomic.Int64 // only changed with mu held
+	hosts    admission.Gates[string]
 
 	mu      sync.Mutex
 	holders map[*Account]struct{} // the accounts that hold memory
@@ -50,6 +56,7 @@ func (b *Budget) highWater() int64 { return b.limit - b.share() }
 type Account struct {
 	budget *Budget
 	cut    func() bool
+	alive  stall.Progress // see Respond
 
 	// Guarded by the mu of the budget.
 	held     int64
@@ -71,18 +78,7 @@ func (b *Budget) Open(cut func() bool) *Account {
 }
 
 // Take takes n bytes, and reports whether there was room for them. It may close stalled connections.
-func (a *Account) Take(n int64) bool {
-	if a == nil {
-		return true
-	}
-	a.budget.mu.Lock()
-	defer a.budget.mu.Unlock()
-	ok := a.makeRoom(n)
-	if ok {
-		a.add(n)
-	}
-	return ok
-}
+func (a *Account) Take(n int64) bool { return a.take(n, n) }
 
 // TakeMessage is Take for a whole message. The siblings of an ap key may exceed the budget, and must still be
 // readable. So a message above protocol.MaxMessage needs at most three quarters of the budget to be free. It
@@ -91,23 +87,60 @@ func (a *Account) TakeMessage(n int64) bool {
 	if a == nil || n <= protocol.MaxMessage {
 		return a.Take(n)
 	}
+	return a.take(min(n, a.budget.highWater()), n)
+}
+
+// Fits is like Take, but leaves it to the caller to Add the bytes.
+func (a *Account) Fits(n int64) bool { return a.take(n, 0) }
+
+// take counts n bytes if there is room for the needed ones.
+func (a *Account) take(needed, n int64) bool {
+	if a == nil {
+		return true
+	}
 	a.budget.mu.Lock()
 	defer a.budget.mu.Unlock()
-	ok := a.makeRoom(min(n, a.budget.highWater()))
+	ok := a.makeRoom(needed)
 	if ok {
 		a.add(n)
 	}
 	return ok
 }
 
-// Fits is like Take, but leaves it to the caller to Add the bytes.
-func (a *Account) Fits(n int64) bool {
-	if a == nil {
-		return true
+// A response that has queued for leastWait keeps later ones waiting until it pauses for longestPause. Others do
+// not, because a lone slow reader says nothing about the link of its host.
+const leastWait, longestPause = 40 * time.Millisecond, 6 * time.Second
+
+// Respond waits until the link to a host has capacity for the response to a read, whose size the account
+// holds. timeout is the caller's, or 0 for the default. The caller must call done, even after an error, when the
+// response was sent or dropped. Until then the connection is not stalled while it waits or sending advances.
+func (a *Account) Respond(ctx context.Context, host string, size int64, timeout time.Duration, sending *stall.Progress) (done func(), err error) {
+	if a == nil || size <= Small {
+		return func() {}, nil
 	}
-	a.budget.mu.Lock()
-	defer a.budget.mu.Unlock()
-	return a.makeRoom(n)
+	gate, arrived := a.budget.hosts.Of(host, 0), time.Now()
+	soft := deadline.Soft(ctx, cmp.Or(timeout, 2*time.Second))
+	stop := deadline.ExtendWhile(soft, func(time.Time) bool {
+		if a.alive.Note(); a.Scarce() { // the queue of one host must leave memory to others
+			soft.End()
+		}
+		return true
+	})
+	ticket, err := gate.Enter(soft, int(size))
+	if stop(); errors.Is(err, context.Canceled) {
+		err = Refused()
+	}
+	queued := time.Since(arrived) >= leastWait
+	stop = deadline.ExtendWhile(soft, func(began time.Time) bool {
+		if queued && sending.Idle(began) < longestPause {
+			gate.Advance()
+		}
+		if sending.Advancing(began, longestPause) {
+			a.alive.Note()
+		}
+		return false
+	})
+	return func() { stop(); soft.Free(); ticket.Served(int(size)) }, err
 }
 
 // Reserve takes n bytes that the caller can do without, and reports whether it got them. It leaves half of
@@ -202,7 +235,7 @@ func (a *Account) makeRoom(n int64) bool {
 	overShare := a.held > 0 && a.held+n > b.share()
 	a.outgrown = a.outgrown || overShare || n > b.limit
 	if overShare {
-		if time.Since(a.progress) > b.patience {
+		if a.alive.Idle(a.progress) > b.patience {
 			a.evict()
 		}
 		return false
@@ -218,10 +251,9 @@ func (a *Account) makeRoom(n int64) bool {
 // evictStalled closes the stalled account that holds most, and reports whether there was one. Of accounts
 // that hold about as much, it closes the one that has been stalled longest.
 func (b *Budget) evictStalled() bool {
-	now := time.Now()
 	var stalled []*Account
 	for a := range b.holders {
-		if now.Sub(a.progress) > b.patience {
+		if a.alive.Idle(a.progress) > b.patience {
 			stalled = append(stalled, a)
 		}
 	}
@@ -250,8 +282,11 @@ func Refused() *store.Error {
 	}
 }
 
-// Dropped returns the error that replaces the answer to a write if there is no memory for the answer.
-func Dropped() *store.Error {
+// Dropped returns the error that replaces the answer to a read or a write if there is no memory for the answer.
+func Dropped(read bool) *store.Error {
+	if read {
+		return Refused()
+	}
 	return &store.Error{
 		Code: store.Unknown, Msg: "the node has no memory for the response, and the write may have been applied",
 		Try: "a read, which shows whether it was applied",

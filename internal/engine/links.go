@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/dialkv/dialkv/store"
 )
 
 // Link says that Size bytes of a row, from the offset At, are a large value that is stored already.
@@ -132,6 +135,20 @@ func Hollow(row []byte) ([]byte, []Link, error) {
 	return assemble(nil, row, func(Link, []byte) error { return nil })
 }
 
+// inTurn calls read for a linked row. It limits how many large rows are read at a time, and so the memory of responses
+// that no budget counts yet. It returns Overloaded if the row has to wait longer than patience.
+func (e *Engine) inTurn(row []byte, patience time.Duration, read func() error) error {
+	if _, _, size, _ := parseLinks(row); size > 64<<10 {
+		select {
+		case e.largeReads <- struct{}{}:
+			defer func() { <-e.largeReads }()
+		case <-time.After(patience):
+			return &store.Error{Code: store.Overloaded, Msg: "too many large values are being read", RetryAfter: time.Second}
+		}
+	}
+	return read()
+}
+
 // expand returns a linked row with its values, in the memory of buffer.
 func (s *Space) expand(from rowGetter, buffer, row []byte) ([]byte, error) {
 	whole, _, err := assemble(buffer, row, func(l Link, place []byte) error {
@@ -174,8 +191,8 @@ func (v *View) ExpandAll(rows iter.Seq2[[]byte, []byte], failed *error) iter.Seq
 		var buffer []byte
 		for key, row := range rows {
 			if isLinked(row) {
-				var err error
-				if buffer, err = v.s.expand(v.snap, buffer, row); err != nil {
+				read := func() (err error) { buffer, err = v.s.expand(v.snap, buffer, row); return err }
+				if err := v.s.e.inTurn(row, 1<<62, read); err != nil {
 					*failed = err
 					return
 				}

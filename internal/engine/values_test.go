@@ -45,6 +45,25 @@ func appendEntry(t *testing.T, s *Space, index uint64, message []byte) {
 	commit(t, b)
 }
 
+func TestExcessReadsOfLargeRowsAreRejected(t *testing.T) {
+	e := inMemory(t, vfs.NewMem())
+	s := e.Space(store.GroupID{Keyspace: 7}, 1)
+	appendEntry(t, s, 1, field(1, make([]byte, 100_000)))
+	v := s.View()
+	defer v.Close()
+	reading := -1
+	var nest func([]byte) error
+	nest = func([]byte) (err error) {
+		if reading++; reading <= cap(e.largeReads) {
+			_, err = v.Decode([]byte("entry"), nest)
+		}
+		return err
+	}
+	if err := nest(nil); !errors.Is(err, store.Overloaded) || reading != cap(e.largeReads) || len(e.largeReads) > 0 {
+		t.Errorf("%d reads were in progress, %d slots remain taken, and the next read returned %v", reading, len(e.largeReads), err)
+	}
+}
+
 func TestLinkedRowReadsWhole(t *testing.T) {
 	s := inMemory(t, vfs.NewMem()).Space(store.GroupID{Keyspace: 7}, 1)
 	for index, message := range [][]byte{

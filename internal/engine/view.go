@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -64,7 +65,7 @@ var expansions = sync.Pool{New: func() any { return new([]byte) }}
 
 // Decode calls decode with the value of key, if there is one, and returns its error. A linked row is
 // expanded first. decode must not keep or change the value. Rows that are read often in this way are
-// cached.
+// cached. A large row may fail with Overloaded.
 func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, err error) {
 	full := append(append(make([]byte, 0, 128), v.s.prefix...), key...)
 	rows := v.s.e.rows
@@ -73,16 +74,7 @@ func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, 
 	if cached && !isLinked(row) {
 		return true, decode(row)
 	}
-	use := func(row []byte) (err error) {
-		whole := row
-		if isLinked(row) {
-			buffer := expansions.Get().(*[]byte)
-			defer expansions.Put(buffer)
-			if whole, err = v.s.expand(v.snap, *buffer, row); err != nil {
-				return err
-			}
-			*buffer = whole
-		}
+	decodeWhole := func(row, whole []byte) error {
 		if len(full)+len(whole) <= maxCachedRow {
 			row = whole
 		}
@@ -90,6 +82,19 @@ func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, 
 			rows.offer(full, row, commit)
 		}
 		return decode(whole)
+	}
+	use := func(row []byte) error {
+		if !isLinked(row) {
+			return decodeWhole(row, row)
+		}
+		return v.s.e.inTurn(row, 400*time.Millisecond, func() (err error) {
+			buffer := expansions.Get().(*[]byte)
+			defer expansions.Put(buffer)
+			if *buffer, err = v.s.expand(v.snap, *buffer, row); err != nil {
+				return err
+			}
+			return decodeWhole(row, *buffer)
+		})
 	}
 	if cached {
 		return true, use(row)

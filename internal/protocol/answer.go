@@ -1,8 +1,6 @@
 package protocol
 
 import (
-	"google.golang.org/protobuf/proto"
-
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -42,20 +40,6 @@ func (a *ReadAnswer) Response() *kvpb.ReadResponse {
 func (a *ReadAnswer) set(r *kvpb.ReadResponse) {
 	page, err := FromPage(r)
 	*a = ReadAnswer{envelopeOf(r, err), page, r.GetLeader()}
-}
-
-// ValueBytes returns the size of the values in a ReadAnswer, or the whole size of another message.
-func ValueBytes(m Message) (n int) {
-	a, ok := m.(*ReadAnswer)
-	if !ok {
-		return proto.Size(asProto(m))
-	}
-	for i := range a.Items {
-		for _, v := range a.Items[i].Values {
-			n += len(v)
-		}
-	}
-	return n
 }
 
 // WriteAnswer is a WriteResponse in the types of package store. The answer to a put is encoded from it

@@ -9,7 +9,6 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -17,19 +16,14 @@ const (
 	// A lone message is small up to maxSmall bytes, which take half a second at 256 kbit/s. Each other call in
 	// progress halves that size, down to minSmall.
 	minSmall, maxSmall = 2 << 10, 16 << 10
-	// bulkRun is how many gets go straight to the bulk connection after a large response has arrived quickly.
-	bulkRun = 16
 	// dialWait is how long calls wait for the bulk connection, beyond the round trips of its handshakes.
 	dialWait = 600 * time.Millisecond
 )
 
-// sender sends a read or a write over one connection. alone asks for a unary call.
-type sender func(cc *Conn, ctx context.Context, w *Wait, request proto.Message, response Response, alone bool) (Reach, error)
-
-// exchange sends a read or a write, and decodes the answer into response. No message can pass the bytes in a socket's
+// exchange sends a read or a write, and decodes its response. No message can pass the bytes in a socket's
 // buffers, so large messages use the bulk connection. A get that turns out to be large is repeated there.
-func (cc *Conn) exchange(ctx context.Context, w *Wait, request proto.Message, response Response, send sender) (came Reach, err error) {
-	small, began := max(minSmall, maxSmall>>(cc.calls.Add(1)-1)), time.Now()
+func (cc *Conn) exchange(ctx context.Context, x *Exchange) (came Reach, err error) {
+	w, small, began := &x.Wait, max(minSmall, maxSmall>>(cc.calls.Add(1)-1)), time.Now()
 	defer cc.calls.Add(-1)
 	spare := time.Hour // the time that a dial or a repetition may take
 	if end, ok := ctx.Deadline(); ok {
@@ -37,34 +31,30 @@ func (cc *Conn) exchange(ctx context.Context, w *Wait, request proto.Message, re
 	}
 	sendBulk := func(alone bool) (Reach, error) {
 		if spare > 0 && cc.connectBulk(ctx, w, spare) {
-			if came, err := send(cc.bulk, ctx, w, request, response, alone); came != Unsent || w.Err != nil {
+			if came, err := cc.bulk.send(ctx, x, alone); came != Unsent || w.Err != nil {
 				return came, err
 			}
 		}
-		return send(cc, ctx, w, request, response, alone)
+		return cc.send(ctx, x, alone)
 	}
-	write, _ := request.(*kvpb.WriteRequest)
-	read, _ := request.(*kvpb.ReadRequest)
-	switch size := sizeOf(write); {
+	write, _ := x.Request.(*kvpb.WriteRequest)
+	read, _ := x.Request.(*kvpb.ReadRequest)
+	switch size := len(write.GetValue()) + proto.Size(write.GetTxn()); {
 	case size > small || hasGets(write.GetTxn()) || largePage(read):
-		return sendBulk(size > maxShared || read != nil)
+		w.bulk = size > maxShared
+		return sendBulk(w.bulk || read != nil)
 	case read == nil || read.Limit > 0 || read.Count || read.PageBytes > 0 || spare <= 0:
-		return send(cc, ctx, w, request, response, false)
-	case cc.bulkGets.Add(-1) >= 0:
-		came, err = sendBulk(false)
+		return cc.send(ctx, x, false)
+	case x.Expected > small:
+		came, err = sendBulk(x.Expected > maxShared)
 	default:
 		read.PageBytes = uint32(small)
-		came, err = send(cc, ctx, w, read, response, false)
+		came, err = cc.send(ctx, x, false)
 		read.PageBytes = 0
 	}
-	if err == nil && response.GetError().GetCode() == string(store.TooLarge) {
+	if err == nil && x.Response.GetError().GetCode() == string(store.TooLarge) {
 		w.postpone(time.Since(began))
 		came, err = sendBulk(true) // unlike the stream, a unary call stops its transfer if the caller leaves
-	}
-	if err != nil || time.Since(began) > stall.Slow+2*w.RoundTrip {
-		cc.bulkGets.Store(0)
-	} else if protocol.ValueBytes(response) > small {
-		cc.bulkGets.Store(bulkRun)
 	}
 	return came, err
 }
@@ -72,19 +62,17 @@ func (cc *Conn) exchange(ctx context.Context, w *Wait, request proto.Message, re
 // connectBulk reports whether the bulk connection is established. Calls wait for it only briefly, and not again
 // until a dial has succeeded, because a seed may be the only way to the node.
 func (cc *Conn) connectBulk(ctx context.Context, w *Wait, spare time.Duration) bool {
-	if cc.bulk.GetState() != connectivity.Ready {
-		began := time.Now()
-		until := began.Add(dialWait + 3*w.RoundTrip)
-		if !cc.dialUntil.CompareAndSwap(0, until.UnixNano()) {
-			until = time.Unix(0, cc.dialUntil.Load())
+	ready, began := cc.bulk.GetState() == connectivity.Ready, time.Now()
+	if !ready {
+		if cc.bulkFailed.Load() {
+			spare = 0
 		}
-		ctx, cancel := context.WithTimeout(ctx, min(until.Sub(began), spare/2))
+		ctx, cancel := context.WithTimeout(ctx, min(dialWait+3*w.RoundTrip, spare/2))
 		defer cancel()
-		if protocol.Connect(ctx, cc.bulk.ClientConn) != nil {
-			return false
+		if ready = protocol.Connect(ctx, cc.bulk.ClientConn) == nil; ready {
+			w.postpone(time.Since(began))
 		}
-		w.postpone(time.Since(began))
 	}
-	cc.dialUntil.Store(0)
-	return true
+	cc.bulkFailed.Store(!ready)
+	return ready
 }

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -41,10 +42,9 @@ type Conn struct {
 	opening chan struct{}                    // held while a stream is opened
 	running sync.WaitGroup                   // the goroutines of streams
 
-	bulk      *Conn        // the second connection to the node, for large messages
-	calls     atomic.Int64 // reads and writes in progress on both connections
-	bulkGets  atomic.Int64 // how many more gets go straight to bulk
-	dialUntil atomic.Int64 // when calls stop waiting for bulk, in Unix nanoseconds; 0 after it was established
+	bulk       *Conn        // the second connection to the node, for large messages
+	calls      atomic.Int64 // reads and writes in progress on both connections
+	bulkFailed atomic.Bool  // the last call that needed bulk did not get it
 }
 
 // Close closes both connections.
@@ -113,7 +113,6 @@ func (cc *Conn) setWait(ctx context.Context, w *Wait, request proto.Message) (so
 	case *kvpb.ReadRequest:
 		r.WaitNs = w.nodeWait(ctx)
 	case *kvpb.WriteRequest:
-		w.bulk = sizeOf(r) > maxShared
 		if r.WaitNs = 0; soft {
 			r.WaitNs = w.nodeWait(ctx)
 		}
@@ -138,14 +137,6 @@ func (cc *Conn) forUnary(ctx context.Context, w *Wait, method string, request pr
 // the window of a stream has at first.
 const maxShared = 64 << 10
 
-// sizeOf returns the bytes of a write's value or transaction.
-func sizeOf(r *kvpb.WriteRequest) int {
-	if r.GetTxn() != nil {
-		return proto.Size(r.Txn)
-	}
-	return len(r.GetValue())
-}
-
 // hasGets reports whether the response to a transaction may be large.
 func hasGets(t *kvpb.Txn) bool {
 	isGet := func(s *kvpb.Step) bool { return s.GetOp() == kvpb.Op_OP_GET }
@@ -160,15 +151,17 @@ func largePage(r *kvpb.ReadRequest) bool {
 
 var errStreamEnds = errors.New("the stream was closed as soon as it was opened")
 
-// sendKV is the sender for the KV service. Its requests share one stream, which costs less than a unary call for each.
-func (cc *Conn) sendKV(ctx context.Context, w *Wait, request proto.Message, response Response, alone bool) (Reach, error) {
-	method, ask, want := kvpb.KV_Read_FullMethodName, protocol.ReadAsked, protocol.ReadAnswered
+// send is exchange on this connection. Requests to the KV service share one stream, which costs less than a unary
+// call for each, unless alone is set.
+func (cc *Conn) send(ctx context.Context, x *Exchange, alone bool) (Reach, error) {
+	w, request, response := &x.Wait, x.Request, x.Response
+	method, ask, want := "/Read", protocol.ReadAsked, protocol.ReadAnswered
 	if r, ok := request.(*kvpb.WriteRequest); ok {
-		method, ask, want = kvpb.KV_Write_FullMethodName, protocol.WriteAsked, protocol.WriteAnswered
+		method, ask, want = "/Write", protocol.WriteAsked, protocol.WriteAnswered
 		cc.setWait(ctx, w, r)
 	}
-	if alone {
-		return cc.exchangeAlone(ctx, w, method, request, response)
+	if alone || x.service != "" {
+		return cc.exchangeAlone(ctx, w, "/"+cmp.Or(x.service, kvpb.KV_ServiceDesc.ServiceName)+method, request, response)
 	}
 	message, err := protocol.Seal(ask, request)
 	if err != nil {

@@ -47,9 +47,9 @@ func BenchmarkUnary(b *testing.B) {
 
 func BenchmarkMany(b *testing.B) {
 	wires(b, func(ctx context.Context, cc *Conn, w *kvpb.WriteRequest) (Reach, error) {
-		return cc.exchange(ctx, new(Wait), w, &kvpb.WriteResponse{}, (*Conn).sendKV)
+		return cc.exchange(ctx, &Exchange{Request: w, Response: &kvpb.WriteResponse{}})
 	}, func(ctx context.Context, cc *Conn, r *kvpb.ReadRequest) (Reach, error) {
-		return cc.exchange(ctx, new(Wait), r, &kvpb.ReadResponse{}, (*Conn).sendKV)
+		return cc.exchange(ctx, &Exchange{Request: r, Response: &kvpb.ReadResponse{}})
 	})
 }
 

@@ -124,14 +124,14 @@ func (l *line) cut() {
 func (l *line) put(ctx context.Context, value []byte) (Reach, *kvpb.WriteResponse, error) {
 	w, response := protocol.ToCommand(store.Command{Op: store.Put, Key: "k", Value: value}), &kvpb.WriteResponse{}
 	w.Keyspace = "ks"
-	came, err := l.Conn.exchange(ctx, new(Wait), w, response, (*Conn).sendKV)
+	came, err := l.Conn.exchange(ctx, &Exchange{Request: w, Response: response})
 	return came, response, err
 }
 
 func (l *line) get(ctx context.Context) (Reach, *kvpb.ReadResponse, error) {
 	r, response := protocol.ToQuery(store.Query{Key: "k"}), &kvpb.ReadResponse{}
 	r.Keyspace = "ks"
-	came, err := l.Conn.exchange(ctx, new(Wait), r, response, (*Conn).sendKV)
+	came, err := l.Conn.exchange(ctx, &Exchange{Request: r, Response: response})
 	return came, response, err
 }
 
@@ -391,11 +391,11 @@ func TestWhatIsLargeGoesAlone(t *testing.T) {
 		}
 		w := protocol.ToCommand(store.Command{Op: store.Transact, Txn: txn})
 		w.Keyspace = "ks"
-		if came, err := l.Conn.exchange(t.Context(), new(Wait), w, &kvpb.WriteResponse{}, (*Conn).sendKV); came != Answered || err != nil || len(got.Txn.Then) != 3 {
+		if came, err := l.Conn.exchange(t.Context(), &Exchange{Request: w, Response: &kvpb.WriteResponse{}}); came != Answered || err != nil || len(got.Txn.Then) != 3 {
 			t.Errorf("a transaction at the limit: %v, %v", came, err)
 		}
 		r := &kvpb.ReadRequest{Keyspace: "ks", Limit: 10}
-		if came, err := l.Conn.exchange(t.Context(), new(Wait), r, &kvpb.ReadResponse{}, (*Conn).sendKV); came != Answered || err != nil {
+		if came, err := l.Conn.exchange(t.Context(), &Exchange{Request: r, Response: &kvpb.ReadResponse{}}); came != Answered || err != nil {
 			t.Errorf("a scan: %v, %v", came, err)
 		}
 		if l.stream.Load() != nil {
@@ -411,11 +411,11 @@ func TestWhatIsLargeGoesAlone(t *testing.T) {
 func TestWhatIsTooLargeIsRefusedHere(t *testing.T) {
 	onLine(t, func(t *testing.T, l *line) {
 		r, w := &kvpb.ReadRequest{Token: make([]byte, protocol.MaxMessage)}, &kvpb.WriteRequest{Context: make([]byte, protocol.MaxMessage)}
-		came, err := l.Conn.exchange(t.Context(), new(Wait), r, &kvpb.ReadResponse{}, (*Conn).sendKV)
+		came, err := l.Conn.exchange(t.Context(), &Exchange{Request: r, Response: &kvpb.ReadResponse{}})
 		if came != Unsent || !errors.Is(err, store.TooLarge) {
 			t.Errorf("read: %v, %v", came, err)
 		}
-		if came, err = l.Conn.exchange(t.Context(), new(Wait), w, &kvpb.WriteResponse{}, (*Conn).sendKV); came != Unsent || !errors.Is(err, store.TooLarge) {
+		if came, err = l.Conn.exchange(t.Context(), &Exchange{Request: w, Response: &kvpb.WriteResponse{}}); came != Unsent || !errors.Is(err, store.TooLarge) {
 			t.Errorf("write: %v, %v", came, err)
 		}
 		if came, err = l.Unary(t.Context(), kvpb.KV_Write_FullMethodName, w, &kvpb.WriteResponse{}); came != Unsent || !errors.Is(err, store.TooLarge) {

@@ -34,6 +34,8 @@ type Exchange struct {
 	Response Response
 	Send     func(ctx context.Context, cc *Conn) (Reach, error)
 	Wait     Wait
+	Expected int    // the likely size of the response to a get
+	service  string // that gets the Request; KV if empty
 
 	// RoundTrip sets these. The caller clears them before it uses the exchange again.
 	Conn  *Conn // nil before there is one, and for the node in this process
@@ -56,18 +58,14 @@ const (
 )
 
 // RoundTrip sends the request over the connection to its node.
-func (p *Pool) RoundTrip(ctx context.Context, x *Exchange) error {
-	return p.roundTrip(ctx, x, (*Conn).sendKV)
-}
-
-func (p *Pool) roundTrip(ctx context.Context, x *Exchange, send sender) (err error) {
+func (p *Pool) RoundTrip(ctx context.Context, x *Exchange) (err error) {
 	if err := p.connectFor(ctx, x); err != nil {
 		return err
 	}
 	if x.Send != nil {
 		x.Reach, err = x.Send(ctx, x.Conn)
 	} else {
-		x.Reach, err = x.Conn.exchange(ctx, &x.Wait, x.Request, x.Response, send)
+		x.Reach, err = x.Conn.exchange(ctx, x)
 	}
 	if x.Reach != Answered && x.Wait.Err == nil {
 		x.Wait.Err = ctx.Err()
@@ -95,14 +93,8 @@ func (p *Pool) connectFor(ctx context.Context, x *Exchange) (err error) {
 type Front struct{ Pool *Pool }
 
 func (f Front) RoundTrip(ctx context.Context, x *Exchange) error {
-	return f.Pool.roundTrip(ctx, x, (*Conn).sendFront)
-}
-
-func (cc *Conn) sendFront(ctx context.Context, w *Wait, request proto.Message, response Response, _ bool) (Reach, error) {
-	if _, ok := request.(*kvpb.WriteRequest); ok {
-		return cc.exchangeAlone(ctx, w, kvpb.Front_Write_FullMethodName, request, response)
-	}
-	return cc.exchangeAlone(ctx, w, kvpb.Front_Read_FullMethodName, request, response)
+	x.service = kvpb.Front_ServiceDesc.ServiceName
+	return f.Pool.RoundTrip(ctx, x)
 }
 
 // AsRead replaces Unknown by Unavailable, or by the Canceled or ClusterReplaced that caused it, because

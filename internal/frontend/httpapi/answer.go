@@ -179,21 +179,25 @@ func (c *call) describeKey(r *replies.Reply) {
 	}
 }
 
-// send sends an answer, or a problem if there is no memory for it. The answer is cut off if the client does
+// send sends an answer, or a problem if there is no capacity for it. The answer is cut off if the client does
 // not read it.
 func (c *call) send(status int, kind string, body []byte) {
 	account, ok := c.hold(int64(len(body)), c.w.AbortWrite)
+	defer account.Close()
+	var err error
 	if !ok {
-		err := budget.Dropped()
-		if c.isRead() {
-			err = budget.Refused()
-		}
+		err = budget.Dropped(c.isRead())
+	} else if c.Method == http.MethodGet {
+		var done func()
+		done, err = account.Respond(c.Context(), protocol.HostOf(c.Context()), int64(len(body)), c.timeout, &c.w.Out.Progress)
+		defer done()
+	}
+	if err != nil {
 		c.w.Header().Del("ETag")
 		c.w.Header().Del("Kv-Context")
 		c.problem(statusOf(err), nil, err)
 		return
 	}
-	defer account.Close()
 	c.w.Header().Set("Content-Type", kind)
 	c.w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	c.w.WriteHeader(status)

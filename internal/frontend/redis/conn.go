@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
@@ -31,6 +32,7 @@ type conn struct {
 	id      int64
 	in      *reader
 	out     *bufio.Writer // of the pipeline while that has commands, else of the reader
+	sender  stall.Writer  // below out
 	backlog *backlog
 	blocked *time.Timer // reads ahead if a write takes long
 	buffer  []byte      // for the answers of commands outside of a pipeline
@@ -83,7 +85,8 @@ func newConn(s *Server, raw net.Conn) *conn {
 	c.backlog = newBacklog(raw, c.memory)
 	c.blocked = time.AfterFunc(time.Hour, c.readAhead)
 	c.blocked.Stop()
-	c.out = bufio.NewWriterSize(&stall.Writer{To: sink{c}, SetDeadline: raw.SetWriteDeadline, Limit: gateway.ResponseLimit}, 16<<10)
+	c.sender = stall.Writer{To: sink{c}, SetDeadline: raw.SetWriteDeadline, Limit: gateway.ResponseLimit}
+	c.out = bufio.NewWriterSize(&c.sender, 16<<10)
 	c.in = &reader{in: bufio.NewReaderSize(source{c}, 16<<10), memory: c.memory}
 	c.in.identified.Store(!s.cfg.Tokens)
 	return c
@@ -194,7 +197,7 @@ func (c *conn) answer(k *call, run func(*call)) {
 	k.out = answer{b: c.buffer[:0], resp3: c.resp3}
 	run(k)
 	if size := int64(cap(k.out.b)); size > bulkStep { // the client may not read it for long
-		c.hold(k, size)
+		defer c.hold(k, size)()
 	}
 	_, _ = c.out.Write(k.out.b) // Flush returns its error
 	c.memory.Release(k.reserved)
@@ -203,18 +206,19 @@ func (c *conn) answer(k *call, run func(*call)) {
 	}
 }
 
-// hold takes memory for a large answer, or replaces the answer by an error.
-func (c *conn) hold(k *call, size int64) {
+// hold takes memory for a large answer and lets that of a read wait for the link, or replaces the answer by an error.
+func (c *conn) hold(k *call, size int64) (done func()) {
+	done, err := func() {}, error(budget.Dropped(!k.write))
 	if c.memory.Take(size) {
-		k.reserved += size
-		return
+		if k.reserved, err = k.reserved+size, nil; !k.write {
+			done, err = c.memory.Respond(k.ctx, protocol.HostOf(k.ctx), size, 0, &c.sender.Progress)
+		}
 	}
-	k.out.b = nil
-	if k.write {
-		k.out.fail(budget.Dropped())
-	} else {
-		k.out.fail(budget.Refused())
+	if err != nil {
+		k.out.b = nil
+		k.out.fail(err)
 	}
+	return done
 }
 
 // join starts a command beside those of the pipeline. It waits for them if they have a key in common, and

@@ -260,16 +260,8 @@ func (s *server) answer(r *Incoming) {
 	r.answer.Sealed = s.handler.Serve(r)
 	if r.answer.Len() > minUnsent && !s.reserve(&r.answer) {
 		r.answer.Free()
-		r.answer.Sealed = s.handler.Fail(r, errDropped(r.Frame.Kind))
+		r.answer.Sealed = s.handler.Fail(r, budget.Dropped(r.Frame.Kind == protocol.ReadAsked))
 	}
-}
-
-// errDropped returns the error in place of an answer for which there is no memory.
-func errDropped(request protocol.Kind) error {
-	if request == protocol.ReadAsked {
-		return budget.Refused()
-	}
-	return budget.Dropped()
 }
 
 // awaitRoom waits until the unsent answers are within their limit.

@@ -275,7 +275,7 @@ func (f *feedServer) send(ctx context.Context, changes []store.Change) error {
 	if err := f.authorize(ctx); err != nil {
 		return err
 	}
-	account, waiting := accountOf(ctx), 0
+	account, waiting := connOf(ctx).account, 0
 	for _, c := range changes {
 		waiting += keyindex.Size(c.Events)
 	}

@@ -112,7 +112,7 @@ func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, batch *store.ReadBat
 	tapped.Reply(err)
 	s.done(&at, op, err, began)
 	at.traced(traced, err)
-	if err == nil && key != "" && q.PageBytes > 0 && protocol.ValueBytes(a) > int(q.PageBytes) {
+	if err == nil && key != "" && q.PageBytes > 0 && admission.SizeOf(&a.Page) > int(q.PageBytes) {
 		a.Page, err = store.Page{}, &store.Error{Code: store.TooLarge, Msg: "the value exceeds the read's size limit"}
 	}
 	a.Envelope = at.envelope(op, r.GetKeyspace(), err, protocol.ToSpans(ctx, r.GetTrace()))

@@ -25,7 +25,7 @@ const maxInFlight = 4096
 func (s *kv) Many(stream grpc.BidiStreamingServer[kvpb.ManyRequest, kvpb.ManyResponse]) error {
 	s.traffic.Streams.Add(1)
 	defer s.traffic.Streams.Add(-1)
-	account := accountOf(stream.Context())
+	account := connOf(stream.Context()).account
 	err := multiplex.Serve(stream.Context(), manyStream{multiplex.GRPC{Stream: stream}, account}, streamServer{s}, maxInFlight, account)
 	if errors.Is(err, io.EOF) {
 		return nil // the client has sent all its requests

@@ -190,7 +190,7 @@ func (c Config) answerUnary(ctx context.Context, req any, info *grpc.UnaryServer
 	if err != nil {
 		return nil, err
 	}
-	return chargeUnary(ctx, resp), nil
+	return chargeUnary(ctx, req, resp), nil
 }
 
 func (c Config) answerStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {

@@ -5,6 +5,7 @@ import (
 	"net"
 	"runtime"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/budget"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/liveconn"
@@ -62,50 +64,52 @@ func (c *accountedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// accountOf returns the account of a call's connection, or nil.
-func accountOf(ctx context.Context) *budget.Account {
-	if p, ok := grpcpeer.FromContext(ctx); ok {
-		if c, ok := p.AuthInfo.(*accountedConn); ok {
-			return c.account
-		}
-	}
-	return nil
+// connOf returns the connection of a call that has arrived over gRPC.
+func connOf(ctx context.Context) *accountedConn {
+	p, _ := grpcpeer.FromContext(ctx)
+	return p.AuthInfo.(*accountedConn)
 }
 
-// charge returns the message to send for an answer, and false if there is no memory for it.
-func charge(ctx context.Context, answer proto.Message) (any, bool) {
-	return chargeBytes(ctx, answer, int64(proto.Size(answer)))
-}
-
-// chargeBytes is charge for an answer that takes size bytes.
-func chargeBytes(ctx context.Context, answer any, size int64) (any, bool) {
+// charge returns the message to send for an answer of size bytes, or an error if there is no memory for it. If the
+// answer is that of a read, it also waits for the link. Later pages do not, because a rejection would waste their scan.
+func charge(ctx context.Context, answer any, size int, read *kvpb.ReadRequest) (_ any, err error) {
 	if size <= smallAnswer {
-		return answer, true
+		return answer, nil
 	}
-	account := accountOf(ctx)
-	return &unsent{message: answer, account: account, size: size}, account.TakeMessage(size)
+	c := connOf(ctx)
+	u := &unsent{message: answer, account: c.account, size: int64(size)}
+	if !c.account.TakeMessage(u.size) {
+		return nil, budget.Refused()
+	}
+	if read != nil && read.Page == "" {
+		end, _ := ctx.Deadline()
+		timeout := 2 * max(time.Until(end), 0) // a deadline of the caller comes first
+		if u.done, err = c.account.Respond(protocol.Reporting(ctx), link.Caller(c.RemoteAddr()), u.size, timeout, &c.transfers.Progress); err != nil {
+			u.release()
+		}
+	}
+	return u, err
 }
 
-// chargeUnary returns the message to send for the answer of a unary call. If there is no memory for the
+// chargeUnary returns the message to send for the answer of a unary call. If charge rejects the
 // answer to a read or a write, that is an answer with only an error.
-func chargeUnary(ctx context.Context, answer any) any {
-	switch answer := answer.(type) {
+func chargeUnary(ctx context.Context, request, answer any) any {
+	read, _ := request.(*kvpb.ReadRequest)
+	var err error
+	switch m := answer.(type) {
 	case protocol.Encoded: // of a read
-		if m, ok := chargeBytes(ctx, answer, int64(answer.Cap())); ok {
-			return m
+		if answer, err = charge(ctx, m, m.Cap(), read); err != nil {
+			m.Free()
 		}
-		answer.Free()
-		return &kvpb.ReadResponse{Error: protocol.ToError(budget.Refused())}
 	case *kvpb.ReadResponse:
-		if m, ok := charge(ctx, answer); ok {
-			return m
-		}
-		return &kvpb.ReadResponse{Error: protocol.ToError(budget.Refused())}
+		answer, err = charge(ctx, m, proto.Size(m), read)
 	case *kvpb.WriteResponse:
-		if m, ok := charge(ctx, answer); ok {
-			return m
+		if answer, err = charge(ctx, m, proto.Size(m), nil); err != nil {
+			return &kvpb.WriteResponse{Error: protocol.ToError(budget.Dropped(false))}
 		}
-		return &kvpb.WriteResponse{Error: protocol.ToError(budget.Dropped())}
+	}
+	if err != nil {
+		return &kvpb.ReadResponse{Error: protocol.ToError(store.AsError(err))}
 	}
 	return answer
 }
@@ -120,10 +124,10 @@ type watchMessage interface {
 	GetError() *kvpb.Error
 }
 
-func (s watchStream) SendMsg(m any) error {
+func (s watchStream) SendMsg(m any) (err error) {
 	if change, ok := m.(watchMessage); ok && change.GetError() == nil {
-		if m, ok = charge(s.Context(), change); !ok {
-			return budget.Refused()
+		if m, err = charge(s.Context(), change, proto.Size(change), nil); err != nil {
+			return err
 		}
 	}
 	return s.ServerStream.SendMsg(m)
@@ -151,6 +155,7 @@ type unsent struct {
 	message  any // a proto.Message, a protocol.Encoded or a protocol.Batch
 	account  *budget.Account
 	size     int64
+	done     func() // of Account.Respond, or nil
 	encoded  mem.BufferSlice
 	cleanup  runtime.Cleanup
 	released atomic.Bool
@@ -165,7 +170,9 @@ func (u *unsent) Put(*[]byte) {
 
 func (u *unsent) release() {
 	if !u.released.Swap(true) {
-		u.account.Release(u.size)
+		if u.account.Release(u.size); u.done != nil {
+			u.done()
+		}
 	}
 }
 

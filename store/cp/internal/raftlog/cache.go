@@ -131,9 +131,9 @@ func (a *readAhead) fill(from *engine.Space, index uint64, log *raft.Log) error 
 	defer view.Close()
 	var failed, bad error
 	size := 0
-	for key, value := range view.ExpandAll(view.Scan(binary.BigEndian.AppendUint64(nil, index), nil, &failed), &failed) {
+	for key, value := range view.Scan(binary.BigEndian.AppendUint64(nil, index), nil, &failed) { // ExpandAll would queue behind clients
 		at := index + uint64(len(s.entries))
-		if binary.BigEndian.Uint64(key) != at {
+		if value, bad = view.Expand(value); bad != nil || binary.BigEndian.Uint64(key) != at {
 			break
 		}
 		var entry raft.Log
