@@ -92,8 +92,7 @@ func (c *caller) write(k *keyspace, w store.W) {
 	c.writeValue(k, k.nextKey(), value, w)
 }
 
-// writeValue creates a key in the way that the conflict policy requires, and reports whether it has succeeded.
-// Counters and sets ignore the value, and so does the history.
+// writeValue creates a key, and reports whether it has succeeded. The history ignores the value.
 func (c *caller) writeValue(k *keyspace, key string, value []byte, w store.W) bool {
 	call := history.Call{Kind: history.Put, Key: key, Value: "1"}
 	var opts []client.Option
@@ -104,22 +103,26 @@ func (c *caller) writeValue(k *keyspace, key string, value []byte, w store.W) bo
 		if len(value) > store.MaxValue {
 			return putInParts(ctx, ks, key, value)
 		}
-		var res client.Result
-		var err error
-		switch k.Policy {
-		case store.Counter:
-			_, res, err = ks.Increment(ctx, key, 1, opts...)
-		case store.Set:
-			res, err = ks.Add(ctx, key, call.Value, opts...)
-		case store.Map:
-			res, err = ks.PutField(ctx, key, "field", value, opts...)
-		case store.Siblings:
-			res, err = ks.Put(ctx, key, value, append(opts, client.Blind())...)
-		default:
-			res, err = ks.Put(ctx, key, value, opts...)
-		}
+		res, err := k.put(ctx, ks, key, value, opts)
 		return history.AnswerOf(res.Proof, err), err
 	})
+}
+
+// put writes a key in the way that the conflict policy requires. Counters and sets ignore the value.
+func (k *keyspace) put(ctx context.Context, ks *client.Keyspace, key string, value []byte, opts []client.Option) (res client.Result, err error) {
+	switch k.Policy {
+	case store.Counter:
+		_, res, err = ks.Increment(ctx, key, 1, opts...)
+	case store.Set:
+		res, err = ks.Add(ctx, key, "1", opts...)
+	case store.Map:
+		res, err = ks.PutField(ctx, key, "field", value, opts...)
+	case store.Siblings:
+		res, err = ks.Put(ctx, key, value, append([]client.Option{client.Blind()}, opts...)...)
+	default:
+		res, err = ks.Put(ctx, key, value, opts...)
+	}
+	return res, err
 }
 
 func (c *caller) read(k *keyspace, key string, level store.Level) {

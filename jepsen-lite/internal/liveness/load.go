@@ -69,6 +69,9 @@ func newLoad(ctx context.Context, cfg Config, p *plan, rec *history.Recorder) *l
 	l := &load{rec: rec, cp: &keyspace{Keyspace: cfg.CP}, ap: &keyspace{Keyspace: cfg.AP}, timeout: callTimeout + cfg.Slack}
 	l.longestTrip = slices.Max(p.trips[:]) + ownTrip
 	l.stretch = min(1+float64(allowance(p.faults, p.backlog.bytes()))/float64(2*grace), maxStretch)
+	if p.overload != nil {
+		l.stretch = 2
+	}
 	l.exceedMTU = slices.ContainsFunc(p.faults, func(f fault) bool { return f.rule.MTU > 0 })
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	return l
@@ -88,7 +91,7 @@ type application struct {
 	links  link.Rules
 	config client.Config
 	idle   *caller // calls only before and after a change of the network
-	bulk   *caller // writes the backlog
+	bulk   *caller // writes the backlog, offers the overload and holds a lock
 }
 
 // open returns a caller with a new client, which is closed when ctx is canceled. If at is not empty, the client
@@ -123,28 +126,28 @@ func (a *application) startCallers(rng *rand.Rand, p *plan) error {
 		}
 	}
 	writer, a.bulk = pick(rng, writer, mixed), pick(rng, mixed, mixed, pinned)
-	a.repeat(rng, p.rates[p.region[a.region]], func(*rand.Rand) { writer.write(a.ap, store.WLocal) })
+	a.repeat(a.ctx, rng, p.rates[p.region[a.region]], func(*rand.Rand) { writer.write(a.ap, store.WLocal) })
 	if p.localOnly {
-		a.repeat(rng, 1, pinned.localCall)
-		a.repeat(rng, 3, a.inNewClient((*caller).localCall))
+		a.repeat(a.ctx, rng, 1, pinned.localCall)
+		a.repeat(a.ctx, rng, 3, a.inNewClient((*caller).localCall))
 		return nil
 	}
-	a.repeat(rng, p.majorityRate, func(*rand.Rand) { majorityWriter.write(a.ap, store.WMajority) })
-	a.repeat(rng, pick(rng, 1, 4, 12.0), mixed.anyCall)
-	a.repeat(rng, 1, pinned.anyCall)
-	a.repeat(rng, p.sessionRate, func(rng *rand.Rand) { pick(rng, mixed, pinned).newSession(rng) })
-	a.repeat(rng, 1, a.inNewClient((*caller).anyCall))
+	a.repeat(a.ctx, rng, p.majorityRate, func(*rand.Rand) { majorityWriter.write(a.ap, store.WMajority) })
+	a.repeat(a.ctx, rng, pick(rng, 1, 4, 12.0), mixed.anyCall)
+	a.repeat(a.ctx, rng, 1, pinned.anyCall)
+	a.repeat(a.ctx, rng, p.sessionRate, func(rng *rand.Rand) { pick(rng, mixed, pinned).newSession(rng) })
+	a.repeat(a.ctx, rng, 1, a.inNewClient((*caller).anyCall))
 	return nil
 }
 
-// repeat starts call so many times per second, whether or not the earlier calls have returned.
-func (l *load) repeat(rng *rand.Rand, rate float64, call func(*rand.Rand)) {
+// repeat starts call so many times per second until ctx is canceled, whether or not the earlier calls have returned.
+func (l *load) repeat(ctx context.Context, rng *rand.Rand, rate float64, call func(*rand.Rand)) {
 	if rate == 0 {
 		return
 	}
 	rng = split(rng)
 	l.running.Go(func() {
-		for sleep.For(l.ctx, time.Duration((0.5+rng.Float64())/rate*l.stretch*float64(time.Second))) == nil {
+		for sleep.For(ctx, time.Duration((0.5+rng.Float64())/rate*l.stretch*float64(time.Second))) == nil {
 			own := split(rng)
 			l.running.Go(func() { call(own) })
 		}

@@ -77,7 +77,8 @@ type phase struct {
 	load    *load
 	apps    []*application
 
-	faults       []fault // in force
+	network      history.Network // as last recorded
+	faults       []fault         // in force
 	down         []string
 	refill       int               // bytes of the backlog that a restarted replica needs before it serves
 	stopObserver map[string]func() // by node
@@ -98,6 +99,8 @@ func Run(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder
 	}
 	if cfg.Slack > 0 {
 		p.plan.trips = [3]time.Duration{}
+	} else if !cfg.OnlyCuts && !cfg.OldNodes { // a source of its own leaves the other draws of a seed unchanged
+		p.plan.drawOverload(rand.New(rand.NewPCG(uint64(cfg.Seed), 0x6275727374)), cfg.InMemory)
 	}
 	if cfg.Preset != "" {
 		var err error
@@ -142,11 +145,17 @@ func (p *phase) run(ctx context.Context) error {
 			permanent = append(permanent, f)
 		}
 	}
-	return p.hold(ctx, permanent, crash, func() {
+	err := p.hold(ctx, permanent, crash, func() {
 		if sleep.For(ctx, grace+p.Slack) == nil {
 			p.load.awaitCatchUp(allowance(permanent, p.plan.backlog.bytes()))
 		}
 	})
+	o := p.plan.overload
+	if err != nil || o == nil {
+		return err
+	}
+	p.plan.faults = append(p.plan.faults, o.bottleneck) // for setDisks
+	return p.hold(ctx, append(permanent, o.bottleneck), nil, func() { p.burst(ctx, o) })
 }
 
 // begin returns the early or the late faults of the plan, as they are if they begin now.
@@ -265,7 +274,7 @@ func (p *phase) change(ctx context.Context, began time.Time, faults []fault, cra
 		return err
 	}
 	p.announce(p.faults, faults, history.End)
-	p.faults, p.down = faults, n.Down
+	p.network, p.faults, p.down = n, faults, n.Down
 	p.rec.Network(n)
 	p.observe(n.Started)
 	return nil

@@ -16,12 +16,13 @@ var regions = []string{"region A", "region B", "region C"}
 
 // plan is everything that a seed decides before the phase begins.
 type plan struct {
-	nodes   []string
-	region  map[string]int   // of each node and each application
-	trips   [3]time.Duration // round trips between the regions A and B, A and C, B and C
-	rates   [3]float64       // writes with w=local per second, by region
-	faults  []fault
-	backlog backlog
+	nodes    []string
+	region   map[string]int   // of each node and each application
+	trips    [3]time.Duration // round trips between the regions A and B, A and C, B and C
+	rates    [3]float64       // writes with w=local per second, by region
+	faults   []fault
+	backlog  backlog
+	overload *overload // nil if the phase has none
 
 	majorityRate float64 // writes with w=majority per second, in each region
 	sessionRate  float64 // new sessions per second, in each region
@@ -91,7 +92,7 @@ func drawPlan(rng *rand.Rand, nodes []string, onlyCuts bool) *plan {
 	return p
 }
 
-// presets are the plans that planted bugs need. Each has one fault.
+// presets are the plans that planted bugs need. Each has one fault, or an overload.
 var presets = map[string]struct {
 	fault                string
 	permanent, localOnly bool
@@ -102,6 +103,7 @@ var presets = map[string]struct {
 	"region-lost":       {fault: "region-cut", permanent: true},
 	"region-lost-local": {fault: "region-cut", permanent: true, localOnly: true},
 	"node-isolated":     {fault: "isolate", permanent: true},
+	"overload":          {localOnly: true},
 	"narrow-cp":         {fault: "narrow", permanent: true, localOnly: true, largeValue: store.CP},
 	"narrow-ap":         {fault: "narrow", permanent: true, localOnly: true, largeValue: store.AP},
 	"narrow-clients":    {fault: "narrow-clients", permanent: true, localOnly: true, largeValue: store.CP},
@@ -123,6 +125,11 @@ func presetPlan(rng *rand.Rand, nodes []string, name string) (*plan, error) {
 	}
 	last := nodes[len(nodes)-1]
 	p.region[last], p.lastWriter, p.majorityRate, p.sessionRate = 2, 2, 3, 6
+	if preset.fault == "" {
+		value := backlog{mode: store.CP, count: 1, size: 4_000}
+		p.overload = &overload{bottleneck: p.narrow(nodes, overloadRate, false), value: value, capacity: overloadRate / 4_000, burst: 5, patience: lockTTL}
+		return p, nil
+	}
 	if preset.largeValue != 0 {
 		p.backlog = backlog{mode: preset.largeValue, count: 1, size: store.MaxValue}
 	}

@@ -51,3 +51,19 @@ func TestAllowanceFollowsTheManual(t *testing.T) {
 		}
 	}
 }
+
+func TestSeedsOverloadEachBottleneck(t *testing.T) {
+	var drawn []string
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		p := drawPlan(rng, fiveNodes, false)
+		if p.drawOverload(rng, true); p.overload != nil {
+			drawn = append(drawn, p.overload.bottleneck.name)
+		}
+	}
+	slices.Sort(drawn)
+	want := []string{"narrow", "narrow-clients", "slow-disk", "uplink"}
+	if drawn = slices.Compact(drawn); !slices.Equal(drawn, want) {
+		t.Errorf("drew %v, want %v", drawn, want)
+	}
+}

@@ -27,7 +27,7 @@ func (c *checker) ineffectiveCut() *verdict.Violation {
 }
 
 // checkCalls looks for a call that had to succeed and did not. In real time, calls of one region must keep failing:
-// at least three, of which the last begins more than a grace period after the first.
+// at least three, of which the last begins more than a grace period after the first. A lost lock always counts.
 func (c *checker) checkCalls() *verdict.Violation {
 	type place struct {
 		*period
@@ -47,7 +47,7 @@ func (c *checker) checkCalls() *verdict.Violation {
 			continue
 		}
 		ops := append(failed[place{p, op.Region}], op)
-		if p.Virtual || len(ops) >= 3 && op.Start-ops[0].Start > p.Grace {
+		if p.Virtual || op.Kind == history.Hold && op.Code == store.NotFound || len(ops) >= 3 && op.Start-ops[0].Start > p.Grace {
 			return verdict.Violationf(ops, "%s failed with %s, although %s had reached %s since %s: %q",
 				describeCall(op), show.Code(op), show.Text(origin(op)), reason, show.Time(p.T), op.Message)
 		}
@@ -132,6 +132,8 @@ func describeCall(op *history.Op) string {
 	what := record.Asked(op) + " read"
 	if op.Write() {
 		what = op.Mode + " write"
+	} else if op.Kind == history.Hold {
+		what = "lock"
 	}
 	if op.W != "" {
 		what += " with w=" + show.Text(op.W)

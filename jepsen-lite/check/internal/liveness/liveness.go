@@ -101,10 +101,15 @@ func newChecker(h *history.History) *checker {
 }
 
 // steady returns the period and the group of a call that began after the grace period and returned before the next
-// change. For other calls it returns nil.
+// change. A lock must also outlast a change that leaves the links and the nodes as they were, such as a burst of
+// load. For other calls steady returns nil.
 func (c *checker) steady(op *history.Op) (*period, *group) {
-	for _, p := range c.periods {
-		if g := p.groups[groupOf(op)]; g != nil && op.Start >= g.since+p.Grace && op.Stop < p.end {
+	for i, p := range c.periods {
+		end := p.end
+		if op.Kind == history.Hold && op.Start < end && i+1 < len(c.periods) && c.periods[i+1].continues(p) {
+			end = c.periods[i+1].end
+		}
+		if g := p.groups[groupOf(op)]; g != nil && op.Start >= g.since+p.Grace && op.Stop < end {
 			return p, g
 		}
 	}

@@ -144,3 +144,17 @@ func TestHistoriesThatProveNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestLocksAndCallsAroundABurst(t *testing.T) {
+	const lost = "; 6 hold in=A mode=cp code=NotFound"
+	checkPairs(t, "had reached a connected majority", map[string]string{
+		"a lock is lost":         "0 network" + lost + " {/by=n1}; 12 network took=5.95s",
+		"other calls may fail":   "0 network; 6 {hold/put} in=A mode=cp; 12 network took=5.95s",
+		"calls recover":          "0 network; 12 network took=6s; {17/16.9} put in=A mode=cp",
+		"a node dies":            "0 network" + lost + "; 12 network took=5.95s {/down=n1}",
+		"a node restarts":        "0 network" + lost + "; 12 network took=5.95s {/started=n1}",
+		"a link is cut":          "0 network" + lost + "; 12 network took=5.95s {/cut=n1|n2}",
+		"there is no majority":   "0 network down=n1{/,n2}" + lost,
+		"real time is no excuse": "0 network time=real" + lost + " {/code=Unavailable}",
+	})
+}

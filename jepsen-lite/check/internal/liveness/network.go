@@ -134,6 +134,11 @@ func (p *period) findMajorities(g *group) {
 	}
 }
 
+// continues reports whether p has the same links and processes as the period before it.
+func (p *period) continues(before *period) bool {
+	return len(p.Started) == 0 && slices.Equal(p.Down, before.Down) && slices.Equal(p.Cut, before.Cut) && slices.Equal(p.Stalling, before.Stalling)
+}
+
 func (p *period) up(name string) bool { return !slices.Contains(p.Down, name) }
 
 // linked reports whether two nodes or regions reach each other, in both directions.

@@ -19,9 +19,9 @@ type object = map[string]any
 // parse returns a history of 30 s on the nodes n1 to n3, with the keyspaces cp and ap of two groups each. Each step of
 // the script has a time in seconds, a verb and fields:
 //
-//	0 network cut=A,n1|n2 down=n3   a state of the network; n1>n2 cuts one direction
+//	0 network cut=A,n1|n2 down=n3   a state of the network; n1>n2 cuts one direction; took=2s began earlier
 //	0 restore                       the keyspace cp was restored
-//	6 put in=A by=n1                a put or a get from a region, which takes 0.1 s; without by, it fails
+//	6 put in=A by=n1                a put, get or hold from a region, which takes 0.1 s; without by, it fails
 //	7 replica at=n2                 a replica, a watch or a mirror shows the key
 func parse(t *testing.T, script string) *history.History {
 	t.Helper()
@@ -46,7 +46,7 @@ func parse(t *testing.T, script string) *history.History {
 			add(at, "network", network(at, f))
 		case "restore":
 			add(at, "restore", object{"keyspace": "cp"})
-		case "put", "get":
+		case "put", "get", "hold":
 			add(at, "invoke", object{
 				"op_id": i + 1, "op": verb, "keyspace": f["mode"], "mode": f["mode"], "key": f["key"], "value": fmt.Sprint(i),
 				"from_region": f["in"], "node": f["node"], "session": f["session"], "level": f["level"], "w": f["w"],
@@ -91,8 +91,9 @@ func links(spec string) (cut [][2]string) {
 func network(at time.Duration, f map[string]string) object {
 	groups, _ := strconv.Atoi(cmp.Or(f["groups"], "2"))
 	members := slices.Repeat([][]string{list(f["members"])}, groups)
+	took, _ := time.ParseDuration(f["took"])
 	return object{
-		"since_ns": at, "nodes": list("n1,n2,n3"), "down": list(f["down"]), "started": list(f["started"]),
+		"since_ns": at - took, "nodes": list("n1,n2,n3"), "down": list(f["down"]), "started": list(f["started"]),
 		"cut": links(f["cut"]), "stalling": links(f["stalling"]),
 		"grace_ns": 5 * time.Second, "convergence_ns": 7 * time.Second, "virtual": f["time"] != "real",
 		"keyspaces": []object{
