@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -38,7 +39,7 @@ func OfWrite(op store.Op, r *kvpb.WriteRequest) Work {
 	switch {
 	case size > Small:
 		return Work{LargeWrite, size}
-	case op == store.KeepAlive, op == store.Revoke, op == store.OpenSession, op == store.CloseSession:
+	case op == store.KeepAlive && !mutant.QueueKeepAlives, op == store.Revoke, op == store.OpenSession, op == store.CloseSession:
 		return Work{Control, size}
 	}
 	return Work{SmallWrite, size + len(r.GetKey())}

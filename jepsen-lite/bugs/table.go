@@ -179,6 +179,7 @@ var Table = []Row{
 	livenessRow("TimeWholeAppends", Plan{Workload: "causal", Liveness: "narrow-cp", Nodes: 3, Groups: 1}),
 	livenessRow("TimeWholeFrames", Plan{Workload: "causal", Liveness: "narrow-ap", Nodes: 3, Groups: 1}),
 	livenessRow("TimeWholeChanges", Plan{Workload: "causal", Liveness: "narrow-clients", Nodes: 3, Groups: 1}),
+	livenessRow("QueueKeepAlives", Plan{Workload: "causal", Liveness: "overload", Nodes: 3, Groups: 1}),
 }
 
 // livenessRow returns the row of a bug that only the liveness phase reveals. The load before the phase is short.

@@ -112,6 +112,7 @@ var Bugs = []Bug{
 	{"TimeWholeAppends", "cp: an append times out while its bytes still arrive"},
 	{"TimeWholeFrames", "ap: a stream times out while the bytes of a frame still arrive"},
 	{"TimeWholeChanges", "client: a watch times out while the bytes of a change still arrive"},
+	{"QueueKeepAlives", "client: lease keep-alives wait for admission behind writes"},
 }
 
 // Names returns the names of the planted bugs.

@@ -111,6 +111,7 @@ const (
 	TimeWholeAppends           = false // cp: an append times out while its bytes still arrive
 	TimeWholeFrames            = false // ap: a stream times out while the bytes of a frame still arrive
 	TimeWholeChanges           = false // client: a watch times out while the bytes of a change still arrive
+	QueueKeepAlives            = false // client: lease keep-alives wait for admission behind writes
 )
 
 // Name returns the selected bug; in this build "".

@@ -119,6 +119,7 @@ var (
 	TimeWholeAppends           = name == "TimeWholeAppends"           // cp: an append times out while its bytes still arrive
 	TimeWholeFrames            = name == "TimeWholeFrames"            // ap: a stream times out while the bytes of a frame still arrive
 	TimeWholeChanges           = name == "TimeWholeChanges"           // client: a watch times out while the bytes of a change still arrive
+	QueueKeepAlives            = name == "QueueKeepAlives"            // client: lease keep-alives wait for admission behind writes
 )
 
 // variable is the environment variable that selects the bug.
