@@ -54,8 +54,8 @@ type Gate struct {
 
 	// advancedAt is when a call last advanced or was served, and slowAt when it did so slowly.
 	advancedAt, slowAt time.Time
-	// burstAt is when the gate stopped being idle, or last found its calls stalled.
-	burstAt, rejectedAt time.Time
+	// busyAt is when the gate stopped being idle, or last found its calls stalled.
+	busyAt, rejectedAt time.Time
 	queue
 }
 
@@ -105,7 +105,7 @@ func (g *Gate) Resume(size int) Ticket {
 // arrive returns the ticket of a new call, which is not admitted yet.
 func (g *Gate) arrive(now time.Time, size int) Ticket {
 	if g.calls == 0 {
-		g.burstAt, g.burst = now, 0
+		g.busyAt = now
 	}
 	t := Ticket{Size: size, gate: g, cost: callBytes + size, allowed: horizon}
 	if size == Usual {
@@ -137,7 +137,7 @@ func (g *Gate) recentBytes(now time.Time) float64 {
 	return g.finished * math.Exp(-float64(now.Sub(g.finishedAt))/float64(horizon))
 }
 
-func (g *Gate) overloaded(now time.Time) bool { return now.Sub(g.rejectedAt) < horizon }
+func (g *Gate) overloaded(now time.Time) bool { return now.Sub(g.rejectedAt) < overloadTime }
 
 func (g *Gate) admit(t *Ticket, now time.Time) {
 	g.calls++

@@ -116,6 +116,29 @@ func TestBatchSucceedsIfItsTimeoutIsLongOrSoft(t *testing.T) {
 	}
 }
 
+func TestWorkersSucceedWithSoftTimeouts(t *testing.T) {
+	for _, c := range []struct{ workers, size int }{{3, 1 << 20}, {16, 100_000}, {500, 3000}} {
+		linktest.Bubble(t, func(t *testing.T) {
+			p := newPipe(100_000, 0)
+			for range c.workers {
+				p.running.Go(func() {
+					for range 4 {
+						ctx := deadline.Soft(t.Context(), 2*time.Second)
+						if err := p.send(ctx, c.size); err != nil {
+							p.failed.Add(1)
+						}
+						ctx.Free()
+					}
+				})
+				time.Sleep(time.Second / 2 / time.Duration(c.workers))
+			}
+			if p.running.Wait(); p.failed.Load() > 0 {
+				t.Errorf("%+v: %d calls failed", c, p.failed.Load())
+			}
+		})
+	}
+}
+
 func TestStalledCallsAreNoOverload(t *testing.T) {
 	for maxCalls, want := range []error{nil, store.Unavailable} {
 		linktest.Bubble(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,10 +15,10 @@ import (
 const (
 	// sweepInterval is the time between two checks of the waiting calls.
 	sweepInterval = 50 * time.Millisecond
-	// Calls that reach an idle gate within burstTime have arrived together.
-	burstTime = 50 * time.Millisecond
 	// fewCalls at a gate are no overload, however slow they are.
-	fewCalls = 4
+	fewCalls = 3
+	// overloadTime is how long a gate remains overloaded after a rejection.
+	overloadTime = 4 * time.Second
 )
 
 // queue holds the calls that wait at a gate.
@@ -26,15 +27,17 @@ type queue struct {
 	waiting      []*waiter
 	waitingBytes int
 	sweeping     bool
-	// burst is the number of calls in the last burst.
-	burst int
+	// batch is how many calls were present when a soft deadline first had to extend, or 0.
+	batch int
 }
 
 type waiter struct {
 	ticket  Ticket
 	arrived time.Time
-	// end is the deadline. It is zero if the call waits as long as its context lasts.
+	// end is the deadline. It is zero if there is none.
 	end time.Time
+	// soft is set if the deadline may extend, and overdue once the call depends on that.
+	soft, overdue bool
 	// done is closed when left is set. The call was admitted if err is nil.
 	done chan struct{}
 	left bool
@@ -43,16 +46,14 @@ type waiter struct {
 
 // enqueue makes a call wait. Once the gate is overloaded, it rejects a call immediately if the queue is too long for it.
 //
-// A soft deadline extends in the queue, but only for as many calls as arrived together. So a batch or a pool of workers
-// succeeds on any link, while calls that keep arriving too fast are rejected.
+// Soft deadlines extend in the queue until the gate is overloaded, which it is when the calls keep getting more. So a
+// batch or a pool of workers succeeds on any link.
 func (g *Gate) enqueue(t Ticket, now, end time.Time, soft bool) *waiter {
-	w := &waiter{ticket: t, arrived: now, end: end, done: make(chan struct{})}
-	present, ahead := g.calls+len(g.waiting)+1, g.waitingBytes
-	if now.Sub(g.burstAt) < burstTime && !g.overloaded(now) {
-		g.burst = present
-	}
-	if soft && (present <= g.burst || present <= fewCalls && !g.overloaded(now)) {
-		w.end = time.Time{}
+	w, ahead := &waiter{ticket: t, arrived: now, end: end, soft: soft, done: make(chan struct{})}, g.waitingBytes
+	if len(g.waiting) == 0 {
+		g.batch = 0
+	} else if g.batch > 0 && g.calls+len(g.waiting) >= max(g.batch*5/4, fewCalls) && !g.stalled(now) {
+		g.rejectedAt = now
 	}
 	g.waitingBytes += t.cost
 	// The rate of the last second does not predict a longer wait.
@@ -83,7 +84,7 @@ func (g *Gate) await(ctx context.Context, w *waiter) (Ticket, error) {
 		return w.ticket, w.err
 	default:
 	}
-	if w.end.IsZero() {
+	if w.soft {
 		defer deadline.ExtendWhile(ctx, g.advancing)()
 	}
 	select {
@@ -91,7 +92,7 @@ func (g *Gate) await(ctx context.Context, w *waiter) (Ticket, error) {
 	case <-ctx.Done():
 		g.abandon(ctx, w)
 	}
-	if w.err == nil && w.end.IsZero() && g.advancing(w.arrived) {
+	if w.err == nil && w.overdue && g.advancing(w.arrived) {
 		deadline.Renew(ctx)
 	}
 	return w.ticket, w.err
@@ -139,8 +140,8 @@ func (g *Gate) sweep() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now()
-	if g.stalled(now) && now.Sub(g.burstAt) >= stallTime {
-		g.bytes, g.stalls, g.burstAt = 0, g.stalls+1, now
+	if g.stalled(now) && now.Sub(g.busyAt) >= stallTime {
+		g.bytes, g.stalls, g.busyAt = 0, g.stalls+1, now
 	}
 	g.waiting = slices.DeleteFunc(g.waiting, func(w *waiter) bool { return g.expire(w, now) })
 	g.dispatch(now)
@@ -153,7 +154,11 @@ func (g *Gate) stalled(now time.Time) bool { return now.Sub(g.advancedAt) >= sta
 
 // expire rejects a call that cannot wait any longer, and reports whether the call has left the queue.
 func (g *Gate) expire(w *waiter, now time.Time) bool {
-	if !w.left && g.spareTime(w, now) < 0 {
+	switch {
+	case w.left || g.spareTime(w, now) >= 0:
+	case w.soft && !g.overloaded(now):
+		w.overdue, g.batch = true, cmp.Or(g.batch, g.calls+len(g.waiting))
+	default:
 		g.reject(w, now)
 	}
 	return w.left
