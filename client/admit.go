@@ -56,7 +56,9 @@ func (a *admitter) sizeOf(query uint64) *atomic.Uint64 { return &a.sizes[query%u
 
 // enter waits until the work is admitted to its lane.
 func (a *admitter) enter(ctx context.Context, l lane, w work, maxCalls int) (admission.Ticket, error) {
-	l.class = w.Class
+	if l.class = w.Class; l.class == admission.KeepAlive {
+		return admission.Ticket{}, nil
+	}
 	gate := a.gates.Of(l, maxCalls)
 	if w.resumes {
 		return gate.Resume(w.Size), nil

@@ -12,7 +12,6 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
-	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/store"
@@ -217,8 +216,8 @@ func (k *call) forgetLeader() {
 
 // enter waits for a place in the bulkhead of the attempt. If it returns true, the caller must call exit.
 func (k *call) enter(ctx context.Context) bool {
-	if k.work.Class == admission.Control {
-		k.places = nil // its gate limits it
+	if k.work.Class.Urgent() {
+		k.places = nil
 	}
 	if k.places == nil || k.places.TryAcquirePermit() {
 		return true

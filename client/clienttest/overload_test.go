@@ -147,6 +147,28 @@ func TestWritesWithLongTimeoutsQueueAndCostNoLock(t *testing.T) {
 	}
 }
 
+// The renewals outnumber the writes that a client may have in progress.
+func TestKeepAlivesDoNotQueue(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		p := newPartition(t, 3, nodeFaults["none"])
+		ks := p.siteAt(300, 300, 300).open().Keyspace("cp")
+		lease, err := ks.Grant(t.Context(), "k", time.Minute, client.WithTimeout(time.Minute))
+		p.must(err)
+		var renewals sync.WaitGroup
+		var failed atomic.Int64
+		for range 1000 {
+			renewals.Go(func() {
+				if lease.KeepAlive(t.Context(), client.WithTimeout(time.Second)) != nil {
+					failed.Add(1)
+				}
+			})
+		}
+		if renewals.Wait(); failed.Load() > 0 {
+			t.Errorf("%d keep-alives failed", failed.Load())
+		}
+	})
+}
+
 // loaded is a cluster with the bottleneck and the clients of a loadCase.
 type loaded struct {
 	loadCase

@@ -14,8 +14,10 @@ import (
 type Class uint8
 
 const (
-	// Control keeps or releases what callers already have: leases and exactly-once sessions.
-	Control Class = iota + 1
+	// KeepAlive needs no gate. A rejection would cost a lease, and the number of leases limits such calls.
+	KeepAlive Class = iota + 1
+	// Control revokes a lease, or opens or closes an exactly-once session.
+	Control
 	SmallWrite
 	LargeWrite
 	SmallRead
@@ -23,6 +25,9 @@ const (
 	// UnknownRead is a read whose response may have any size.
 	UnknownRead
 )
+
+// Urgent reports whether calls of the class must never wait behind data.
+func (c Class) Urgent() bool { return c == KeepAlive || c == Control }
 
 // Work is the class of a call, and its size in bytes.
 type Work struct {
@@ -39,7 +44,9 @@ func OfWrite(op store.Op, r *kvpb.WriteRequest) Work {
 	switch {
 	case size > Small:
 		return Work{LargeWrite, size}
-	case op == store.KeepAlive && !mutant.QueueKeepAlives, op == store.Revoke, op == store.OpenSession, op == store.CloseSession:
+	case op == store.KeepAlive && !mutant.QueueKeepAlives:
+		return Work{KeepAlive, size}
+	case op == store.Revoke, op == store.OpenSession, op == store.CloseSession:
 		return Work{Control, size}
 	}
 	return Work{SmallWrite, size + len(r.GetKey())}

@@ -242,7 +242,7 @@ type lane struct {
 
 // admittedWrite executes a write once it can finish in time. A retry does not wait, because its caller needs the outcome.
 func (s *kv) admittedWrite(ctx context.Context, at *place, c store.Command, deps token.Deps, work admission.Work) (result store.Result, err error) {
-	if work.Class == admission.Control || at.group == store.CatalogGroup {
+	if work.Class.Urgent() || at.group == store.CatalogGroup {
 		return s.writeThroughGate(ctx, at, c, deps)
 	}
 	l := lane{at.group, work.Class, c.W}
