@@ -37,7 +37,7 @@ type sharedReader struct {
 func (r sharedReader) Read(b []byte) (int, error) {
 	n, err := r.Reader.Read(b)
 	r.turn <- struct{}{}
-	time.Sleep(time.Duration(n) * time.Second / time.Duration(r.rate))
+	<-time.After(time.Duration(n) * time.Second / time.Duration(r.rate))
 	<-r.turn
 	return n, err
 }
@@ -87,7 +87,7 @@ func TestLargeGetsOfManyClientsKeepANarrowUplinkBusy(t *testing.T) {
 	linktest.Large(t)
 	const size, capacity = 1_000_000, 10 // responses in the time of the test
 	for _, kind := range []string{"strong", "eventual", "front", "http", "redis"} {
-		for _, c := range []struct{ rate, factor int }{{2_000_000, 10}, {64_000, 3}} {
+		for _, c := range []struct{ rate, factor int }{{2_000_000, 10}, {64_000, 4}} {
 			t.Run(fmt.Sprint(kind, c), func(t *testing.T) {
 				clienttest.Bubble(t, func(t *testing.T) {
 					n := newRemoteNode(t, size)
@@ -122,7 +122,7 @@ func TestLargeGetsOfManyClientsKeepANarrowUplinkBusy(t *testing.T) {
 					calls.Wait()
 					possible, failed := int64(time.Since(began)/each), int64(total)-served.Load()
 					t.Logf("%d of %d possible gets succeeded, and %d of %d failures are Overloaded", served.Load(), possible, rejected.Load(), failed)
-					if served.Load()*100 < possible*80 || rejected.Load()*100 < failed*95 || possible > 2*capacity {
+					if served.Load()*100 < possible*80 || rejected.Load()*100 < failed*95 || possible > capacity*5/2 {
 						t.Fail()
 					}
 				})
@@ -131,18 +131,20 @@ func TestLargeGetsOfManyClientsKeepANarrowUplinkBusy(t *testing.T) {
 	}
 }
 
-func TestSlowReaderDoesNotHoldUpOthers(t *testing.T) {
+func TestSlowReadersDoNotHoldUpOthers(t *testing.T) {
 	for _, rate := range []int{1000, 32_000} {
 		clienttest.Bubble(t, func(t *testing.T) {
 			get := newRemoteNode(t, store.MaxValue).frontendGetter("http", store.MaxValue)
 			var slow sync.WaitGroup
 			defer slow.Wait()
-			slow.Go(func() { _ = get(sharedReader{turn: make(chan struct{}, 1), rate: rate}) })
+			for range 2 {
+				slow.Go(func() { _ = get(sharedReader{turn: make(chan struct{}, 1), rate: rate}) })
+			}
 			for range 5 {
 				time.Sleep(2 * time.Second)
 				began := time.Now()
 				if err := get(sharedReader{turn: make(chan struct{}, 1), rate: 1e9}); err != nil || time.Since(began) > time.Second {
-					t.Errorf("beside a reader of %d bytes a second, a get took %v: %v", rate, time.Since(began), err)
+					t.Errorf("beside two readers of %d bytes a second, a get took %v: %v", rate, time.Since(began), err)
 				}
 			}
 		})

@@ -107,9 +107,17 @@ func (a *Account) take(needed, n int64) bool {
 	return ok
 }
 
-// A response that has queued for leastWait keeps later ones waiting until it pauses for longestPause. Others do
-// not, because a lone slow reader says nothing about the link of its host.
-const leastWait, longestPause = 40 * time.Millisecond, 6 * time.Second
+// longestPause is how long a response that is being sent may show no progress.
+const longestPause = 12 * time.Second
+
+// holdTime returns how long a slow response keeps later ones waiting. A few slow readers look like a narrow link, and
+// only another response can tell them apart. So the time grows with the number of responses in progress.
+func holdTime(waited time.Duration, inProgress int) time.Duration {
+	if waited < 40*time.Millisecond || inProgress < 3 {
+		return 0
+	}
+	return time.Second << (2 * min(inProgress-3, 3))
+}
 
 // Respond waits until the link to a host has capacity for the response to a read, whose size the account
 // holds. timeout is the caller's, or 0 for the default. The caller must call done, even after an error, when the
@@ -130,9 +138,9 @@ func (a *Account) Respond(ctx context.Context, host string, size int64, timeout 
 	if stop(); errors.Is(err, context.Canceled) {
 		err = Refused()
 	}
-	queued := time.Since(arrived) >= leastWait
+	hold := holdTime(time.Since(arrived), gate.Calls())
 	stop = deadline.ExtendWhile(soft, func(began time.Time) bool {
-		if queued && sending.Idle(began) < longestPause {
+		if time.Since(began) < hold && sending.Idle(began) < longestPause {
 			gate.Advance()
 		}
 		if sending.Advancing(began, longestPause) {
