@@ -26,16 +26,15 @@ func (s *Gates[K]) Of(key K, maxCalls int) *Gate {
 		s.all = make(map[K]*Gate)
 	}
 	if len(s.all) >= max(s.pruneAt, leastGates) {
-		maps.DeleteFunc(s.all, func(_ K, g *Gate) bool { return g.Calls() == 0 })
+		maps.DeleteFunc(s.all, func(_ K, g *Gate) bool { return g.idle() })
 		s.pruneAt = 2 * len(s.all)
 	}
 	s.all[key] = &Gate{maxCalls: maxCalls}
 	return s.all[key]
 }
 
-// Calls returns the number of calls in progress.
-func (g *Gate) Calls() int {
+func (g *Gate) idle() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.calls
+	return g.calls == 0
 }

@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -107,50 +108,6 @@ func (a *Account) take(needed, n int64) bool {
 	return ok
 }
 
-// longestPause is how long a response that is being sent may show no progress.
-const longestPause = 12 * time.Second
-
-// holdTime returns how long a slow response keeps later ones waiting. A few slow readers look like a narrow link, and
-// only another response can tell them apart. So the time grows with the number of responses in progress.
-func holdTime(waited time.Duration, inProgress int) time.Duration {
-	if waited < 40*time.Millisecond || inProgress < 3 {
-		return 0
-	}
-	return time.Second << (2 * min(inProgress-3, 3))
-}
-
-// Respond waits until the link to a host has capacity for the response to a read, whose size the account
-// holds. timeout is the caller's, or 0 for the default. The caller must call done, even after an error, when the
-// response was sent or dropped. Until then the connection is not stalled while it waits or sending advances.
-func (a *Account) Respond(ctx context.Context, host string, size int64, timeout time.Duration, sending *stall.Progress) (done func(), err error) {
-	if a == nil || size <= Small {
-		return func() {}, nil
-	}
-	gate, arrived := a.budget.hosts.Of(host, 0), time.Now()
-	soft := deadline.Soft(ctx, cmp.Or(timeout, 2*time.Second))
-	stop := deadline.ExtendWhile(soft, func(time.Time) bool {
-		if a.alive.Note(); a.Scarce() { // the queue of one host must leave memory to others
-			soft.End()
-		}
-		return true
-	})
-	ticket, err := gate.Enter(soft, int(size))
-	if stop(); errors.Is(err, context.Canceled) {
-		err = Refused()
-	}
-	hold := holdTime(time.Since(arrived), gate.Calls())
-	stop = deadline.ExtendWhile(soft, func(began time.Time) bool {
-		if time.Since(began) < hold && sending.Idle(began) < longestPause {
-			gate.Advance()
-		}
-		if sending.Advancing(began, longestPause) {
-			a.alive.Note()
-		}
-		return false
-	})
-	return func() { stop(); soft.Free(); ticket.Served(int(size)) }, err
-}
-
 // Reserve takes n bytes that the caller can do without, and reports whether it got them. It leaves half of
 // the budget to others, and room for a message of the same size to its own connection. It closes no connection.
 func (a *Account) Reserve(n int64) bool {
@@ -210,6 +167,69 @@ func (a *Account) Close() {
 	a.budget.mu.Lock()
 	defer a.budget.mu.Unlock()
 	a.close()
+}
+
+// A socket is sampled at each sampleInterval, until it has delivered nothing for longestPause.
+const sampleInterval, longestPause = 20 * time.Millisecond, 5 * time.Second
+
+// Respond waits until the link to the host of conn has capacity for the response to a read. It does not wait where
+// the kernel cannot tell a narrow link from a slow reader. timeout is the caller's, or 0 for the default. The caller
+// must call done once, even after an error, when the response was written or dropped.
+func (a *Account) Respond(ctx context.Context, conn net.Conn, size int, timeout time.Duration) (done func(), err error) {
+	socket := stall.SocketOf(conn)
+	if a == nil || size <= admission.Small || socket == nil {
+		return func() {}, nil
+	}
+	host, _, _ := net.SplitHostPort(socket.RemoteAddr().String())
+	gate, soft := a.budget.hosts.Of(host, 0), deadline.Soft(ctx, cmp.Or(timeout, 2*time.Second))
+	defer soft.Free()
+	defer deadline.ExtendWhile(soft, func(time.Time) bool {
+		if a.alive.Note(); size > Small && a.Scarce() { // the queue of one host must leave memory to others
+			soft.End()
+		}
+		return true
+	})()
+	ticket, err := gate.Enter(soft, size)
+	if errors.Is(err, context.Canceled) {
+		return func() {}, Refused()
+	} else if err != nil {
+		return func() {}, err
+	}
+	sample, stop := stall.Observe(socket)
+	written := make(chan struct{})
+	go func() {
+		defer stop()
+		if delivered(sample, written, func() { gate.Advance(); a.alive.Note() }) {
+			ticket.Served(size)
+		}
+		ticket.Leave()
+	}()
+	return func() { close(written) }, nil
+}
+
+// delivered waits while a response is in the network, and reports whether the peer has acknowledged all of it. It
+// returns false as soon as nothing is in flight, because the response then waits for its reader and not for the link.
+func delivered(sample func() stall.Outflow, written <-chan struct{}, advance func()) bool {
+	var acked, end uint64 = 0, math.MaxUint64
+	for advanced := time.Now(); time.Since(advanced) < longestPause; {
+		select {
+		case <-written:
+			written = nil
+		case <-time.After(sampleInterval):
+		}
+		flow := sample()
+		if written == nil {
+			end = min(end, flow.Acked+flow.Queued)
+		}
+		if flow.Acked >= end || !flow.InFlight {
+			return flow.Acked >= end
+		}
+		if flow.Acked > acked {
+			acked, advanced = flow.Acked, time.Now()
+			advance()
+		}
+	}
+	return false
 }
 
 // The following methods must be called with the mu of the budget held.

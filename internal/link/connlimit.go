@@ -55,6 +55,9 @@ type LimitedConn struct {
 	limit *ConnLimit // nil when the connection counts toward none
 }
 
+// NetConn returns the accepted connection.
+func (c *LimitedConn) NetConn() net.Conn { return c.Conn }
+
 // Admit counts a new connection toward the limit. If it reports false, there is no room
 // and the connection is closed.
 func (l *ConnLimit) Admit(raw net.Conn) (*LimitedConn, bool) {

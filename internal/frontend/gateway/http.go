@@ -107,6 +107,14 @@ func (w withoutHandshakes) Write(line []byte) (int, error) {
 	return w.Writer.Write(line)
 }
 
+type connKey struct{}
+
+// ConnOf returns the connection of a request that HTTP.Serve has received, or nil.
+func ConnOf(ctx context.Context) net.Conn {
+	conn, _ := ctx.Value(connKey{}).(net.Conn)
+	return conn
+}
+
 // borrowed is a listener that ignores Close.
 type borrowed struct{ *net.TCPListener }
 
@@ -151,7 +159,7 @@ func (h *HTTP) Serve(ctx context.Context, handler http.Handler, failures *log.Lo
 		ErrorLog: log.New(withoutHandshakes{failures.Writer()}, "", 0), MaxHeaderBytes: cmp.Or(h.Header, httpHeader),
 		ReadHeaderTimeout: httpHead, ReadTimeout: httpHead, WriteTimeout: httpAnswer, IdleTimeout: httpIdle,
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
-			return protocol.WithHost(ctx, conn.RemoteAddr())
+			return protocol.WithHost(context.WithValue(ctx, connKey{}, conn), conn.RemoteAddr())
 		},
 	}
 	ended := make(chan struct{})

@@ -29,7 +29,7 @@ var ErrSlowBody = &store.Error{Code: store.Unavailable, Msg: "the request body a
 type Transfer struct {
 	http.ResponseWriter
 	in                          stall.Reader
-	Out                         stall.Writer
+	out                         stall.Writer
 	readDeadline, writeDeadline abortable
 }
 
@@ -42,7 +42,7 @@ func TransferOf(w http.ResponseWriter, r *http.Request) *Transfer {
 	t, c := &Transfer{ResponseWriter: w}, http.NewResponseController(w)
 	t.readDeadline.apply, t.writeDeadline.apply = c.SetReadDeadline, c.SetWriteDeadline
 	t.in = stall.Reader{From: r.Body, SetDeadline: t.readDeadline.set, Limit: requestLimit}
-	t.Out = stall.Writer{To: w, SetDeadline: t.writeDeadline.set, Limit: ResponseLimit}
+	t.out = stall.Writer{To: w, SetDeadline: t.writeDeadline.set, Limit: ResponseLimit}
 	if r.ProtoMajor > 1 { // HTTP/2 resets a stream at its deadline, even if nothing is being written
 		_ = c.SetWriteDeadline(time.Time{})
 	}
@@ -65,7 +65,7 @@ func (t *Transfer) WriteHeader(status int) {
 	t.ResponseWriter.WriteHeader(status)
 }
 
-func (t *Transfer) Write(b []byte) (int, error) { return t.Out.Write(b) }
+func (t *Transfer) Write(b []byte) (int, error) { return t.out.Write(b) }
 
 // Unwrap supports http.ResponseController.
 func (t *Transfer) Unwrap() http.ResponseWriter { return t.ResponseWriter }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/budget"
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -187,9 +188,9 @@ func (c *call) send(status int, kind string, body []byte) {
 	var err error
 	if !ok {
 		err = budget.Dropped(c.isRead())
-	} else if c.Method == http.MethodGet {
+	} else if c.Method == http.MethodGet && status == http.StatusOK {
 		var done func()
-		done, err = account.Respond(c.Context(), protocol.HostOf(c.Context()), int64(len(body)), c.timeout, &c.w.Out.Progress)
+		done, err = account.Respond(c.Context(), gateway.ConnOf(c.Context()), len(body), c.timeout)
 		defer done()
 	}
 	if err != nil {

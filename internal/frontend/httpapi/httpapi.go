@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/store"
@@ -204,14 +205,14 @@ func (c *call) token() (string, error) {
 // hold takes memory for a transfer of size bytes, and reports whether there was room. The caller closes the
 // account, which is nil for a small transfer. The budget calls abort if it needs the memory back.
 func (c *call) hold(size int64, abort func()) (*budget.Account, bool) {
-	if size <= budget.Small {
+	if size <= admission.Small {
 		return nil, true
 	}
 	account := c.api.cfg.Memory.Open(func() bool {
 		abort()
 		return true
 	})
-	return account, account.TakeMessage(size)
+	return account, size <= budget.Small || account.TakeMessage(size)
 }
 
 // slots limits how many of something there are at a time.

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
@@ -32,7 +32,6 @@ type conn struct {
 	id      int64
 	in      *reader
 	out     *bufio.Writer // of the pipeline while that has commands, else of the reader
-	sender  stall.Writer  // below out
 	backlog *backlog
 	blocked *time.Timer // reads ahead if a write takes long
 	buffer  []byte      // for the answers of commands outside of a pipeline
@@ -85,8 +84,7 @@ func newConn(s *Server, raw net.Conn) *conn {
 	c.backlog = newBacklog(raw, c.memory)
 	c.blocked = time.AfterFunc(time.Hour, c.readAhead)
 	c.blocked.Stop()
-	c.sender = stall.Writer{To: sink{c}, SetDeadline: raw.SetWriteDeadline, Limit: gateway.ResponseLimit}
-	c.out = bufio.NewWriterSize(&c.sender, 16<<10)
+	c.out = bufio.NewWriterSize(&stall.Writer{To: sink{c}, SetDeadline: raw.SetWriteDeadline, Limit: gateway.ResponseLimit}, 16<<10)
 	c.in = &reader{in: bufio.NewReaderSize(source{c}, 16<<10), memory: c.memory}
 	c.in.identified.Store(!s.cfg.Tokens)
 	return c
@@ -196,8 +194,9 @@ func (c *conn) handle(ctx context.Context, args [][]byte) {
 func (c *conn) answer(k *call, run func(*call)) {
 	k.out = answer{b: c.buffer[:0], resp3: c.resp3}
 	run(k)
-	if size := int64(cap(k.out.b)); size > bulkStep { // the client may not read it for long
-		defer c.hold(k, size)()
+	if cap(k.out.b) > bulkStep || len(k.out.b) > admission.Small { // the client may not read it for long
+		done := c.hold(k, int64((cap(k.out.b)-1)/bulkStep*bulkStep)) // the first step is free
+		defer func() { _ = c.out.Flush(); done() }() // the next Flush returns the error again
 	}
 	_, _ = c.out.Write(k.out.b) // Flush returns its error
 	c.memory.Release(k.reserved)
@@ -209,9 +208,9 @@ func (c *conn) answer(k *call, run func(*call)) {
 // hold takes memory for a large answer and lets that of a read wait for the link, or replaces the answer by an error.
 func (c *conn) hold(k *call, size int64) (done func()) {
 	done, err := func() {}, error(budget.Dropped(!k.write))
-	if c.memory.Take(size) {
+	if size == 0 || c.memory.Take(size) {
 		if k.reserved, err = k.reserved+size, nil; !k.write {
-			done, err = c.memory.Respond(k.ctx, protocol.HostOf(k.ctx), size, 0, &c.sender.Progress)
+			done, err = c.memory.Respond(k.ctx, c.raw, len(k.out.b), 0)
 		}
 	}
 	if err != nil {

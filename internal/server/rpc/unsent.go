@@ -15,7 +15,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/budget"
-	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/liveconn"
@@ -84,7 +83,7 @@ func charge(ctx context.Context, answer any, size int, read *kvpb.ReadRequest) (
 	if read != nil && read.Page == "" {
 		end, _ := ctx.Deadline()
 		timeout := 2 * max(time.Until(end), 0) // a deadline of the caller comes first
-		if u.done, err = c.account.Respond(protocol.Reporting(ctx), link.Caller(c.RemoteAddr()), u.size, timeout, &c.transfers.Progress); err != nil {
+		if u.done, err = c.account.Respond(protocol.Reporting(ctx), c.Conn.Conn, size, timeout); err != nil {
 			u.release()
 		}
 	}

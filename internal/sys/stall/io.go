@@ -47,7 +47,6 @@ func (r *Reader) Read(b []byte) (int, error) {
 // Writer is the counterpart of Reader. Bytes count as progress when the connection's buffers accept them:
 // see LimitUnsent.
 type Writer struct {
-	Progress    // advances with each piece
 	To          io.Writer
 	SetDeadline func(time.Time) error
 	Limit       Limit
@@ -62,7 +61,6 @@ func (w *Writer) Write(b []byte) (done int, err error) {
 		_ = w.SetDeadline(began.Add(w.Limit.Silence - w.lag)) // a closed connection fails below
 		n, err = w.To.Write(b[done:min(done+step, len(b))])
 		done, w.lag = done+n, w.Limit.behind(w.lag, n, time.Since(began))
-		w.Note()
 	}
 	return done, err
 }
