@@ -107,6 +107,8 @@ func (l Level) PACELC(m Mode) string {
 	switch {
 	case l == Bounded:
 		return "PC after d/EL"
+	case m == AP && l == Quorum:
+		return "PC/EC if w=majority, but not linearizable"
 	case m == CP && l.Or(m) == Strong, l == Quorum:
 		return "PC/EC"
 	case l == Eventual:

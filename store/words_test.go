@@ -167,7 +167,7 @@ func TestPACELC(t *testing.T) {
 		{store.CP, store.Bounded, "PC after d/EL"},
 		{store.CP, store.Quorum, "PC/EC"},
 		{store.AP, store.Bounded, "PC after d/EL"},
-		{store.AP, store.Quorum, "PC/EC"},
+		{store.AP, store.Quorum, "PC/EC if w=majority, but not linearizable"},
 		{store.AP, store.LevelDefault, "PA (sticky)/EL"},
 		{store.AP, store.Causal, "PA (sticky)/EL"},
 		{store.AP, store.Monotonic, "PA (sticky)/EL"},

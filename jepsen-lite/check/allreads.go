@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/causal"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/explain"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/raise"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
@@ -13,10 +14,11 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/store"
 )
 
 // Verify checks all reads of a history against a claim, whatever their mode and level: see Options.AllReads.
-// It applies no floor, but returns Invalid if no read could be compared.
+// It applies no floor, but returns Invalid if no read could have violated the claim.
 func Verify(h *history.History, claim guarantee.Claim) Result {
 	if h == nil || len(h.Ops) == 0 {
 		return Reject(history.ErrEmpty).Checkers[0]
@@ -32,7 +34,7 @@ func (s *suite) checkAllReads(name guarantee.Claim, o Options) Result {
 		return Result{Name: printable(string(name)), Verdict: Invalid, Sentence: err.Error(), Witness: []int64{}}
 	}
 	if bound, ok := claim.Bound(); ok {
-		return s.checkAges(claim, bound, o)
+		return s.withStatus(claim, s.checkAges(claim, bound, o))
 	}
 	c := checkers[slices.Index(Names(), string(claim))]
 	if strings.HasPrefix(c.claim, "on ") { // the restriction to cp does not apply
@@ -45,13 +47,32 @@ func (s *suite) checkAllReads(name guarantee.Claim, o Options) Result {
 		s.raised[op.ID] = true
 	}
 	res := c.run(raised, o)
-	if res.Verdict == verdict.Pass && c.floor.vacuous(res.Compared) {
-		res.Verdict, res.Sentence = verdict.Invalid, nothingCompared
-	}
 	if n := answeredGets(s.r) - answeredGets(raised.r); n > 0 && res.Verdict != verdict.Fail {
 		res.Sentence += fmt.Sprintf("; %d of %d gets were left out, because they read no plain key or fit several writes", n, answeredGets(s.r))
 	}
-	return s.explained(c, res, raised)
+	return s.withStatus(claim, s.explained(c, res, raised))
+}
+
+// withStatus sets the Status of a result. A claim is guaranteed if the setting of every judged read guarantees it.
+func (s *suite) withStatus(claim guarantee.Claim, res Result) Result {
+	w := store.WMajority
+	if s.r.Any(func(op *history.Op) bool { return op.Mode == "ap" && op.Write() && op.W != "majority" && op.W != "all" }) {
+		w = store.WLocal
+	}
+	sharded := claim == guarantee.Sequential && !s.hasSequential()
+	weak := slices.ContainsFunc(s.r.Ops, func(op *history.Op) bool {
+		setting := guarantee.Setting{W: w}
+		setting.Mode, _ = store.ParseMode(op.Mode)
+		if setting.Level, setting.Bound, _ = store.ParseLevelBound(op.Level); record.Weaker(op) {
+			setting.Level = store.Eventual
+		}
+		unordered := sharded || op.Session == "" && causal.MustShow(op) == nil
+		return s.raised[op.ID] && op.OK() && !op.Write() && !record.Strong(op) && (unordered || !setting.Guarantees(claim))
+	})
+	if res.Status = guarantee.StatusOf(!weak, res.Verdict == Pass, res.Verdict == Fail); res.Verdict == Pass {
+		res.Sentence = fmt.Sprintf("%s in this run: %s", res.Status, res.Sentence)
+	}
+	return res
 }
 
 func answeredGets(r *record.Record) (n int) {
@@ -82,8 +103,6 @@ func (s *suite) checkAges(claim guarantee.Claim, bound time.Duration, o Options)
 			}
 		}
 		switch {
-		case compared.Ops == 0:
-			return verdict.Result{Verdict: verdict.Invalid, Sentence: nothingCompared}
 		case bound > 0 && s.r.Timeless:
 			return verdict.WithoutClock
 		case worst.Behind() > bound:

@@ -128,7 +128,7 @@ func TestRepeatedValuesFailOnlyClaimsThatTheStoreBreaks(t *testing.T) {
 }
 
 func TestReplayChecksAStrongerClaim(t *testing.T) {
-	h := eventual(t, "lww", "s1 1-2 put x 1; s1 3-4 put x 2; s2 5-6 get x 1")
+	h := eventual(t, "lww", "s1 1-2 put x 1; s1 3-4 put x 2; s2 5-6 get x 1; s2 2000-2001 get x 2")
 	for claim, want := range map[string]Verdict{"linearizable": Fail, "strong": Fail, "fresh-reads": Fail, "causal": Pass, "bounded:1s": Pass} {
 		rep := Replay(h, Options{Claims: []string{claim}, Floor: new(0)})
 		saved := *h

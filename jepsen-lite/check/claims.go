@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/audit"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/causal"
@@ -11,7 +12,9 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/store"
 )
 
 // This file decides which claims a history promises, and which ones it has the information for.
@@ -174,3 +177,99 @@ func (s *suite) hasSiblings() bool {
 
 // owesAvailability reports whether the history has faults, or calls that must keep their order without them.
 func (s *suite) owesAvailability() bool { return len(s.r.History.Faults) > 0 || s.r.HasClients() }
+
+// whyVacuous returns why the named checker could not have failed and what to change, or "".
+func (s *suite) whyVacuous(name string) string {
+	claim, early := guarantee.Claim(name), s.r.Ops[:min(len(s.r.Ops), 2000)] // the first calls usually suffice
+	if need := sessionNeeds[claim]; need != "" && !testsSessions(early, claim) && !testsSessions(s.r.Ops, claim) {
+		return "no session " + need + "; add such calls, and carry the session from each call to the next"
+	}
+	bound, bounded := claim.Bound()
+	for _, op := range s.r.Ops {
+		if name == "staleness" && causal.MustShow(op) != nil {
+			if _, d, _ := store.ParseLevelBound(op.Level); !bounded || d < bound { // 0 for a quorum read
+				bound, bounded = d, true
+			}
+		}
+	}
+	outlasts := func(f history.Window) bool { return !slices.Contains(lagFree, f.Fault) && readsLate(s.r, f, bound) }
+	switch needsFault := bound > 0 && (!s.handmade || len(s.r.History.Faults) > 0); {
+	case bounded && !needsFault && !outlasts(history.Window{Begin: -history.Open, End: history.Open}):
+		return fmt.Sprintf("no key was read more than %v after a write to it; add such a read", bound)
+	case needsFault && !slices.ContainsFunc(s.r.History.Faults, outlasts):
+		advice := "a longer partition"
+		if !s.handmade {
+			advice = fmt.Sprintf("run with --level, --nemesis partition, --time %v and the default --rate", 2*bound+10*time.Second)
+		}
+		return fmt.Sprintf("no fault held back a write until a read of its key %v later; use a smaller bound, or %s", bound, advice)
+	}
+	return ""
+}
+
+// lagFree lists the faults that hold back no write from a replica.
+var lagFree = []string{"skew", "skew-hours", "strobe", "transfer", "client-cut", "duplicate", "reorder", history.ReadOnly}
+
+// readsLate reports whether, within a window, a get began more than bound after a write of its key was acknowledged.
+// During a fault a rejected get counts too, because a replica keeps a bound by rejecting reads.
+func readsLate(r *record.Record, f history.Window, bound time.Duration) bool {
+	first := map[record.Ref]*history.Op{}
+	return slices.ContainsFunc(r.Ops, func(op *history.Op) bool {
+		if op.End < f.Begin || op.Begin > f.End || record.IsTyped(op) {
+			return false
+		}
+		for _, step := range slices.Concat(op.Then, op.Else, []history.Step{{Kind: op.Kind, Key: op.Key}}) {
+			k := record.Ref{Keyspace: op.Keyspace, Key: step.Key}
+			if op.Write() && op.OK() && step.Kind != history.Get && (first[k] == nil || op.End < first[k].End) {
+				first[k] = op
+			}
+		}
+		w := first[record.KeyOf(op)]
+		return op.Kind == history.Get && (op.OK() || f.Fault != "") && w != nil && w.End < op.Begin && (bound == 0 || op.Start-w.Stop > bound)
+	})
+}
+
+// sessionNeeds describes the calls that testsSessions looks for.
+var sessionNeeds = map[guarantee.Claim]string{
+	guarantee.ReadYourWrites:    "read a key after writing it",
+	guarantee.MonotonicReads:    "read a written key twice",
+	guarantee.MonotonicWrites:   "read a write and then a key that its writer had written before",
+	guarantee.WritesFollowReads: "read a write and then a key that its writer had read before",
+	guarantee.Causal:            "read a key that its earlier calls depend on",
+}
+
+// testsSessions reports whether the calls include a read that a claim about sessions constrains, whatever it returned.
+func testsSessions(ops []*history.Op, claim guarantee.Claim) bool {
+	type scope struct {
+		session string
+		key     record.Ref // zero for all keys
+	}
+	reads := func(op *history.Op) bool { _, ok := record.ReadBy(op); return ok }
+	firstRead, firstWrite, lastWrite := map[scope]int64{}, map[scope]int64{}, map[string]int64{}
+	// The keys that a session wrote or read before one of its writes, and those that anybody wrote.
+	writtenBefore, readBefore, written := map[record.Ref]bool{}, map[record.Ref]bool{}, map[record.Ref]bool{}
+	for _, op := range slices.Backward(ops) {
+		session, k := record.Caller(op), record.KeyOf(op)
+		note := func(first map[scope]int64, before map[record.Ref]bool, applies bool) {
+			if applies && session != "" {
+				first[scope{session, k}], first[scope{session: session}] = op.End, op.End
+				before[k] = before[k] || op.End < lastWrite[session]
+			}
+		}
+		note(firstRead, readBefore, reads(op))
+		note(firstWrite, writtenBefore, op.Write() && op.OK())
+		if op.Write() && !op.Failed() {
+			written[k], lastWrite[session] = true, max(lastWrite[session], op.Begin)
+		}
+	}
+	tests := func(c guarantee.Claim) bool { return claim == c || claim == guarantee.Causal }
+	return slices.ContainsFunc(ops, func(op *history.Op) bool {
+		k, all := record.KeyOf(op), record.Ref{}
+		after := func(first map[scope]int64, k record.Ref) bool {
+			end, ok := first[scope{record.Caller(op), k}]
+			return ok && end < op.Begin && reads(op) && promisedBy[claim](op)
+		}
+		dependency := tests(guarantee.MonotonicWrites) && writtenBefore[k] || tests(guarantee.WritesFollowReads) && readBefore[k]
+		return written[k] && (tests(guarantee.ReadYourWrites) && after(firstWrite, k) ||
+			tests(guarantee.MonotonicReads) && after(firstRead, k) || dependency && after(firstRead, all))
+	})
+}

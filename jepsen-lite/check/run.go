@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"runtime/debug"
 	"slices"
@@ -116,13 +117,8 @@ func run(h *history.History, o Options) Report {
 			continue
 		}
 		res := c.run(s, o)
-		if res.Verdict == verdict.Pass && c.floor.vacuous(res.Compared) && !o.vacuous {
-			switch {
-			case slices.Contains(o.Claims, c.name):
-				res.Verdict, res.Sentence = verdict.Invalid, nothingCompared
-			case c.floor != (floor{}):
-				continue // the history has nothing for it
-			}
+		if res.Stage == nothingCompared && !slices.Contains(o.Claims, c.name) {
+			continue // the history has nothing for it
 		}
 		rep.Checkers = append(rep.Checkers, s.explained(c, res, s))
 	}
@@ -173,7 +169,7 @@ func (c checker) wanted(s *suite, claims []string) bool {
 	return len(claims) == 0 && c.applies(s)
 }
 
-// run runs the checker. A panic becomes Unknown, and a pass below the floor becomes Invalid.
+// run runs the checker. A panic becomes Unknown, and a pass that is below the floor or vacuous becomes Invalid.
 func (c checker) run(s *suite, o Options) (res verdict.Result) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -207,6 +203,13 @@ func (c checker) run(s *suite, o Options) (res verdict.Result) {
 	if miss := f.missed(res.Compared); miss != "" && res.Verdict == verdict.Pass {
 		res.Verdict = verdict.Invalid
 		res.Sentence = "not enough data: " + miss
+	}
+	if res.Verdict != verdict.Pass || o.vacuous || c.floor == (floor{}) && !slices.Contains(o.Claims, c.name) {
+		return res
+	}
+	if why := s.whyVacuous(c.name); why != "" || c.floor.vacuous(res.Compared) {
+		res.Verdict, res.Stage = verdict.Invalid, nothingCompared
+		res.Sentence = nothingCompared + ": " + cmp.Or(why, "the claim covers no response with a value; add writes, and reads of them")
 	}
 	return res
 }

@@ -59,7 +59,12 @@ type Result struct {
 	Stage    string   `json:"-"`        // which part of the checker decided
 
 	Explanation *Explanation `json:"explanation,omitempty"` // of each Fail of Run, Replay and Verify
+	// Status is set for the claims of Options.AllReads. It tells a guaranteed pass from one that proves nothing.
+	Status guarantee.Status `json:"status,omitempty"`
 }
+
+// NotSeen reports whether the claim has passed although the levels of the reads do not guarantee it.
+func (res Result) NotSeen() bool { return res.Status == guarantee.NotSeen }
 
 // publish converts the result of a checker to its public form.
 func publish(name, claim string, res verdict.Result) Result {

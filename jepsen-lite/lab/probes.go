@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
@@ -191,8 +192,12 @@ func judge(ctx context.Context, c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	none := 0
-	rep := check.Run(h, check.Options{Claims: listed(c.given["claims"]), Floor: &none})
+	rep := check.Run(h, check.Options{Claims: listed(c.given["claims"]), Floor: new(0)})
+	// Copies of released lessons name session claims that they do not test. The other claims then decide.
+	untested := func(r check.Result) bool { return strings.HasPrefix(r.Sentence, "nothing was compared: no session") }
+	if tested := slices.DeleteFunc(slices.Clone(rep.Checkers), untested); len(rep.Checkers)-len(tested) < len(listed(c.given["claims"])) {
+		rep.Verdict = check.Worst(tested)
+	}
 	verdicts, sentences := map[string]any{}, []string{}
 	for _, r := range rep.Checkers {
 		verdicts[r.Name] = string(r.Verdict)

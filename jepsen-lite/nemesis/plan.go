@@ -44,6 +44,7 @@ type Config struct {
 	Links     string        // cut by Matrix: sides, "n1,n2|n3,n4,n5", or links, "n1->n2; n3<->n4"
 	Program   string        // path of another kvnode, with which Upgrade runs the nodes
 	Duration  time.Duration // of the whole schedule; slow heals can prolong it
+	Outlast   time.Duration // a bound on staleness that the first fault exceeds, if Duration and Faults allow it
 	Seed      int64
 	Keyspaces []string // whose leaders may be cut off
 	// Leaderless is set if all keyspaces are ap. Faults that need a leader are then refused.
@@ -102,11 +103,18 @@ func (c Config) Plan(nodes []string) ([]Step, error) {
 		return nil, err
 	}
 	rng := rand.New(rand.NewPCG(uint64(c.Seed), 0x6e656d65736973))
-	most := min(longSlot, (c.Duration-c.MinDuration())/time.Duration(len(c.Faults))+minSlot)
-	least := min(shortSlot, most)
 	var steps []Step
+	at, long := time.Duration(0), min(c.Outlast, c.Duration)/3*5+3*time.Second // with time for an election and for reads
+	for _, fault := range []string{Partition, Away, Isolate, Reset, Matrix, OneWay, Bridge, Ring, Pause, Kill} {
+		if at == 0 && c.Outlast > 0 && long <= c.Duration-c.MinDuration() && slices.Contains(c.Faults, fault) {
+			steps, at = append(steps, draw(rng, fault, 0, long, nodes)), long
+			steps[0].Hold = long * 3 / 4
+		}
+	}
+	most := min(longSlot, (c.Duration-at-c.MinDuration())/time.Duration(len(c.Faults))+minSlot)
+	least := min(shortSlot, most)
 	var round []string
-	for at := time.Duration(0); ; {
+	for {
 		if len(round) == 0 {
 			round = slices.Clone(c.Faults)
 			rng.Shuffle(len(round), func(i, j int) { round[i], round[j] = round[j], round[i] })

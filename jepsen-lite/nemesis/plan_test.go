@@ -158,3 +158,16 @@ func TestParse(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstFaultOutlastsABoundIfThereIsTime(t *testing.T) {
+	for seconds := 2; seconds < 60; seconds++ {
+		cfg := nemesis.Config{Faults: []string{nemesis.Skew, nemesis.Partition}, Outlast: 9 * time.Second, Duration: time.Duration(seconds) * time.Second, Seed: int64(seconds)}
+		steps, err := cfg.Plan(five)
+		if err == nil {
+			err = sound(cfg, steps)
+		}
+		if err != nil || (steps[0].Fault == nemesis.Partition && steps[0].Hold > cfg.Outlast) != (seconds >= 20) {
+			t.Errorf("%d s: %v, %+v", seconds, err, steps)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package scenario
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/store"
@@ -14,6 +15,18 @@ func (o Options) checkSetting() error {
 		return &store.Error{Code: store.Unsupported, Msg: fmt.Sprintf("--mode, --level and --w do not work with the entry %s", o.Entry), Try: "--entry client, or --entry at"}
 	}
 	return nil
+}
+
+// Bound returns the longest bound on staleness among the level of the load and the Claims, or 0.
+func (o Options) Bound() (longest time.Duration) {
+	if o.Load.Setting != nil {
+		longest = o.Load.Setting.Bound
+	}
+	for _, c := range o.Claims {
+		bound, _ := c.Bound()
+		longest = max(longest, bound)
+	}
+	return longest
 }
 
 // checkerOf returns the checker that verifies a guarantee of a setting.

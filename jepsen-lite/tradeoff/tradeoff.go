@@ -30,7 +30,7 @@ type Table struct {
 	Seconds   float64       `json:"seconds"`
 	LatencyMS float64       `json:"link_latency_ms"` // one way
 	Partition string        `json:"partition"`
-	Warning   string        `json:"warning,omitempty"` // why the costs may be too high
+	Warning   string        `json:"warning,omitempty"` // set if the machine was too busy
 	Rows      []*Row        `json:"rows"`
 	Path      string        `json:"report"`
 
@@ -126,11 +126,13 @@ func (t *Table) cell(claim string, guaranteed bool, res check.Result) *Cell {
 
 // Conclusion returns the verdict in words.
 func (t *Table) Conclusion() string {
-	switch t.Verdict {
-	case check.Pass:
+	switch {
+	case t.Verdict == check.Pass:
 		return "every guarantee held"
-	case check.Fail:
+	case t.Verdict == check.Fail:
 		return "a guarantee is broken"
+	case t.Warning != "":
+		return "no guarantee is broken, but the machine was too busy to check some; stop other programs, or use a lower --rate and a longer --time"
 	}
 	return "no guarantee is broken, but some need a longer --time or a higher --rate"
 }

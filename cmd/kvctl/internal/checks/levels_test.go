@@ -63,6 +63,43 @@ func TestWeakerLevelFailsAStrongerClaim(t *testing.T) {
 	}
 }
 
+func TestRunSaysWhatAClaimHasProved(t *testing.T) {
+	linktest.Large(t)
+	for _, c := range []struct {
+		flags      string
+		verdict    check.Verdict
+		text, page string
+	}{
+		{"--mode ap --level eventual --claim bounded:5s", check.Fail, "✗ bounded:5s", "Stale read"},
+		{"--mode ap --level eventual --claim bounded:15s --time 4s", check.Invalid, "--time 40s", "∅ not checked"},
+		{"--mode ap --level bounded:4s --claim bounded:4s", check.Pass, "✓ bounded:4s", "guaranteed and held"},
+		{"--mode ap --level bounded:1s --nemesis none --time 4s", check.Invalid, "? staleness", "∅ not checked"},
+		{"--level bounded:1s --claim read-your-writes --rate 100 --time 8s", check.Pass, "verdict: pass   (read-your-writes: not guaranteed, not seen)", "~ not seen"},
+	} {
+		var recording *scenario.Recording
+		dir := t.TempDir()
+		linktest.Bubble(t, func(t *testing.T) {
+			args := append(strings.Fields("--nodes 3 --rate 50 --seed 1 --liveness=false "+c.flags), "--report", dir)
+			if err := printingTo(io.Discard).Record(t.Context(), args, io.Discard, func(r *scenario.Recording) { recording = r }); err != nil {
+				t.Fatal(err)
+			}
+		})
+		outcome, err := recording.Judge()
+		page, _ := os.ReadFile(outcome.Path)
+		text, failed := execute(t, "replay", dir)
+		if err != nil || outcome.Verdict != c.verdict || (failed == nil) != (c.verdict == check.Pass) || !strings.Contains(text, c.text) || !strings.Contains(string(page), c.page) {
+			t.Errorf("%+v: %s, %v\n%s", c, outcome.Verdict, err, text)
+		}
+	}
+}
+
+func TestLevelsAdvisesNoHigherRateOnABusyMachine(t *testing.T) {
+	table := tradeoff.Table{Verdict: check.Invalid, Warning: "timers were late"}
+	if got := table.Conclusion(); !strings.Contains(got, "too busy") || strings.Contains(got, "higher") {
+		t.Error(got)
+	}
+}
+
 func TestWrongSettingsAreRefusedWithAHint(t *testing.T) {
 	for args, hint := range map[string]string{
 		"run --mode ap --level strong": "--mode cp", "run --mode cp --w all": "--mode ap", "run --level linearizable": "strong",

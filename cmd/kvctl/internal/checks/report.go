@@ -45,7 +45,7 @@ func (cs *Commands) judged(rep check.Report) error {
 }
 
 func (cs *Commands) verdictTable(rep check.Report) {
-	width := len(check.Unknown)
+	width, caveats := len(check.Unknown), ""
 	for _, r := range rep.Checkers {
 		width = max(width, len(r.Verdict.Label()))
 	}
@@ -53,7 +53,11 @@ func (cs *Commands) verdictTable(rep check.Report) {
 		if len(rep.Checkers) == 1 && r.Verdict == check.Invalid {
 			break // the last line says it all
 		}
-		line := fmt.Sprintf("%s %-20s %-*s", cs.ui.VerdictMark(r.Verdict), r.Name, width, r.Verdict.Label())
+		mark, label := cs.ui.VerdictMark(r.Verdict), r.Verdict.Label()
+		if r.NotSeen() {
+			mark, label, caveats = "~", "not seen", caveats+fmt.Sprintf("   (%s: %s)", r.Name, r.Status)
+		}
+		line := fmt.Sprintf("%s %-20s %-*s", mark, r.Name, width, label)
 		if r.Compared.Ops > 0 {
 			line += fmt.Sprintf("  %d operations", r.Compared.Ops)
 		}
@@ -68,7 +72,7 @@ func (cs *Commands) verdictTable(rep check.Report) {
 	if rep.RecoveryMS != nil {
 		fmt.Fprintf(cs.ui.Out, "  served again %d ms after the last heal\n", *rep.RecoveryMS)
 	}
-	fmt.Fprint(cs.ui.Out, cs.conclusion(rep))
+	fmt.Fprint(cs.ui.Out, cs.conclusion(rep), caveats)
 	if rep.Seed != 0 {
 		fmt.Fprintf(cs.ui.Out, "   seed %d", rep.Seed)
 	}

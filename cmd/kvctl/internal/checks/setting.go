@@ -63,8 +63,15 @@ func (r *runFlags) parseSetting(flags *pflag.FlagSet) (err error) {
 	s.Level, s.Bound, badLevel = store.ParseLevelBound(strings.ToLower(r.setting.level))
 	s.W, badW = store.ParseW(strings.ToLower(r.setting.w))
 	load.Setting = new(s.WithDefaults())
+	bound, need := r.options.Bound(), r.options.MinDuration()
+	if 0 < bound && bound <= 30*time.Second {
+		need += 2*bound + 4*time.Second // for a fault that outlasts the bound
+	}
 	if !flags.Changed("time") {
-		load.Duration = max(settingTime, r.options.MinDuration(), 4*min(s.Bound, time.Minute))
+		load.Duration = max(settingTime, need, 4*min(s.Bound, time.Minute))
+	}
+	if bound > 0 && 2*bound < load.Duration && !flags.Changed("rate") {
+		load.Rate = min(load.Rate, float64(1+1500*time.Second/bound)) // the load replaces its keys after 6,000 operations or more
 	}
 	if !flags.Changed("clients") {
 		load.Clients = workload.ClientsPerNode * r.world.nodes
