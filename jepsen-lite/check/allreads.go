@@ -41,12 +41,21 @@ func (s *suite) checkAllReads(name guarantee.Claim, o Options) Result {
 		_, c.claim, _ = strings.Cut(c.claim, ", ")
 	}
 	c.claim = "at any level, " + c.claim
-	raised := newSuite(raise.History(s.r, claim), o)
-	raised.undivided = s.undivided
+	// The guarantee of a level must hold whatever the clocks say, so real time orders writes only for other claims.
+	beyondLevels := s.r.Any(func(op *history.Op) bool {
+		return op.Kind == history.Get && (record.Caller(op) == "" || !promisedBy[claim](op))
+	})
+	var raised *suite
+	res := raise.Check(s.r, claim, func(h *history.History) verdict.Result {
+		raised = newSuite(h, o)
+		if raised.undivided = s.undivided; beyondLevels {
+			raised.causal.OrderByTime()
+		}
+		return c.run(raised, o)
+	})
 	for _, op := range raised.r.Ops {
 		s.raised[op.ID] = true
 	}
-	res := c.run(raised, o)
 	if n := answeredGets(s.r) - answeredGets(raised.r); n > 0 && res.Verdict != verdict.Fail {
 		res.Sentence += fmt.Sprintf("; %d of %d gets were left out, because they read no plain key or fit several writes", n, answeredGets(s.r))
 	}
@@ -107,6 +116,13 @@ func (s *suite) checkAges(claim guarantee.Claim, bound time.Duration, o Options)
 			return verdict.WithoutClock
 		case worst.Behind() > bound:
 			story = explain.StaleRead(s.r, worst)
+		default: // no single read proves a violation, but deletes on ap and overlapping writes may
+			fresh := func(h *history.History) verdict.Result { return causal.New(record.New(h)).Fresh(bound) }
+			if res := raise.Check(s.r, claim, fresh); res.Verdict == verdict.Fail {
+				story = explain.Failure(s.r, s.r, "staleness", res)
+			}
+		}
+		if story != nil {
 			return verdict.Result{Verdict: verdict.Fail, Compared: compared, Sentence: story.Lines[0], Witness: story.Ops}
 		}
 		return verdict.Result{Verdict: verdict.Pass, Compared: compared, Sentence: fmt.Sprintf("no read was more than %v behind", worst.Behind().Round(time.Microsecond))}

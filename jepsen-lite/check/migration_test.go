@@ -34,16 +34,27 @@ func TestHistoryContinuesAcrossAMigration(t *testing.T) {
 	})
 }
 
-func TestStampsOfMergedGroupsAreApart(t *testing.T) {
-	for group, want := range map[string]Verdict{"7/1": Pass, "8/0": Fail} {
+func TestStampsAcrossAMigration(t *testing.T) {
+	for _, c := range []struct {
+		cause, effect, later string
+		want                 Verdict
+	}{
+		{"7/0", "7/1", "9/0", Pass}, // two clocks
+		{"7/1", "7/1", "9/0", Fail},
+		{"7/1", "7/1", "8/0 term=1", Pass}, // cp keeps no stamps
+		{"7/1", "9/0", "9/0", Fail},
+		{"9/0", "9/0", "9/0", Fail},
+	} {
 		h := checktest.Script(t, "lww", `
 			a 1-2 put z 0 group=7/0
-			a 3-4 put x 1 group=`+group+`
-			a 5-6 put y 2 group=8/0
-			ks line 7 {"type":"dump","node":"n1","keyspace":"ks","key":"x","siblings":[{"dot":"A1","stamp":"20","value":"1"}]}
-			ks line 8 {"type":"dump","node":"n1","keyspace":"ks","key":"y","siblings":[{"dot":"A2","stamp":"10","value":"2"}]}`)
-		if r := runClaim(t, h, "versions"); r.Verdict != want {
-			t.Errorf("x was written in %s: %s, want %s: %s", group, r.Verdict, want, r.Sentence)
+			a 3-4 put x 1 group=`+c.cause+`
+			a 5-6 put y 2 group=`+c.effect+`
+			a 7-8 put z 3 group=`+c.later+`
+			a 9-10 put z 4 group=9/0
+			ks line 11 {"type":"dump","node":"n1","keyspace":"ks","key":"x","siblings":[{"dot":"A1","stamp":"20","value":"1"}]}
+			ks line 12 {"type":"dump","node":"n1","keyspace":"ks","key":"y","siblings":[{"dot":"A2","stamp":"10","value":"2"}]}`)
+		if r := runClaim(t, h, "versions"); r.Verdict != c.want {
+			t.Errorf("%+v: %s: %s", c, r.Verdict, r.Sentence)
 		}
 	}
 }

@@ -48,16 +48,20 @@ func TestAbsenceFollowsTheOnlyDeleteThatExplainsIt(t *testing.T) {
 			c 9-10 get post nil
 			c 11-12 get task nil`, Pass},
 		"of two nobody knows which": {"lww", posted + `
-			e 30-31 delete task d2
+			e 9-31 delete task d2
 			c 10-11 get task nil
 			c 12-13 get post nil`, Pass},
-		"one without outcome may not have been it": {"lww", `
+		"the second one began too late": {"lww", posted + `
+			e 30-31 delete task d2
+			c 10-11 get task nil
+			c 12-13 get post nil`, Fail},
+		"one without outcome must have happened": {"lww", `
 			a 1-2 put task 1
 			c 3-4 get task 1
 			b 5-6 put post 2
 			b 7-? delete task d
 			c 9-10 get task nil
-			c 11-12 get post nil`, Pass},
+			c 11-12 get post nil`, Fail},
 		"who saw nothing before may never have had it": {"lww", `
 			a 1-2 put task 1
 			b 5-6 put post 2

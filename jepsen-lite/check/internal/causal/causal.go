@@ -21,20 +21,31 @@ type Checker struct {
 	r           *record.Record
 	causalOrder func() (*order, error)
 	keyOrders   func() []*order // of the keys with a call that is ordered only by key
+	causal      func() verdict.Result
+	evidence    evidence
 }
 
 // New returns the checker of a record.
 func New(r *record.Record) *Checker {
-	return &Checker{
+	small := len(r.History.Ops) <= maxSearched
+	ck := &Checker{
 		r:           r,
-		causalOrder: sync.OnceValues(func() (*order, error) { return orderOf(r) }),
-		keyOrders:   sync.OnceValue(func() []*order { return ordersOfKeys(r) }),
+		causalOrder: sync.OnceValues(func() (*order, error) { return orderOf(r, nil, small) }),
+		keyOrders:   sync.OnceValue(func() []*order { return ordersOfKeys(r, small) }),
+		evidence:    byStore,
 	}
+	ck.causal = sync.OnceValue(func() verdict.Result {
+		return ck.checkCausalOrder(record.AtLeastCausal, false, func(t *trial) *verdict.Violation { return t.cc(record.AtLeastCausal) })
+	})
+	return ck
 }
 
-func ordersOfKeys(r *record.Record) (orders []*order) {
+// OrderByTime makes real time order the writes of a key, too. Call it before any check.
+func (ck *Checker) OrderByTime() { ck.evidence = byTime }
+
+func ordersOfKeys(r *record.Record, small bool) (orders []*order) {
 	for _, ofKey := range r.KeyRecords() {
-		if o, err := orderOf(ofKey); err == nil { // the order of all keys reports an ambiguous value
+		if o, err := orderOf(ofKey, nil, small); err == nil { // the order of all keys reports an ambiguous value
 			orders = append(orders, o)
 		}
 	}
@@ -45,40 +56,35 @@ func ordersOfKeys(r *record.Record) (orders []*order) {
 // cycle of causes, a value that was never written, and a read that lacks a write of its causal
 // past. Each value has one writer. So the check takes O(operations × sessions), as AWDIT (PLDI
 // 2025) shows. It checks only reads whose level promises causal consistency, but all reads add to
-// the causal past of their session.
-func (ck *Checker) Causal() verdict.Result {
-	return ck.checkCausalOrder(record.AtLeastCausal, func(o *order) *verdict.Violation { return o.cc(record.AtLeastCausal) })
-}
+// the causal past of their session. Beyond CC, a session must keep to one order of each key's writes.
+func (ck *Checker) Causal() verdict.Result { return ck.causal() }
 
 // checkCausalOrder applies a check to the causal order of the history.
-func (ck *Checker) checkCausalOrder(judged func(*history.Op) bool, judge func(*order) *verdict.Violation) verdict.Result {
+func (ck *Checker) checkCausalOrder(judged func(*history.Op) bool, shared bool, judge func(*trial) *verdict.Violation) verdict.Result {
 	o, err := ck.causalOrder()
-	return ck.orderResult(o, err, judged, judge)
+	return ck.orderResult(o, err, judged, claim{judge, ck.evidence, shared})
 }
 
 // acyclicOrder returns the causal order. If it has a cycle, it returns an error, since the checker
 // causal reports that.
 func (ck *Checker) acyclicOrder() (*order, error) {
 	o, err := ck.causalOrder()
-	if err == nil && len(o.cyclic) > 0 {
+	if err == nil && o.cycle != nil {
 		err = errors.New("the causal order has a cycle; see the checker causal")
 	}
 	return o, err
 }
 
-func (ck *Checker) orderResult(o *order, err error, judged func(*history.Op) bool, judge func(*order) *verdict.Violation) verdict.Result {
+func (ck *Checker) orderResult(o *order, err error, judged func(*history.Op) bool, cl claim) verdict.Result {
 	if err != nil {
 		return verdict.Result{Verdict: verdict.Unknown, Sentence: err.Error()}
 	}
 	c := o.compared(judged)
-	if v := judge(o); v != nil {
+	if v := o.check(cl); v != nil {
 		return v.Result("causal order").With(c)
 	}
 	for _, ofKey := range ck.keyOrders() {
-		if len(ofKey.cyclic) > 0 {
-			return ofKey.thinAirOrCycle().Result("order of a key").With(c)
-		}
-		if v := judge(ofKey); v != nil {
+		if v := ofKey.check(cl); v != nil {
 			return v.Result("order of a key").With(c)
 		}
 	}
@@ -117,28 +123,23 @@ func (o *order) compared(judged func(*history.Op) bool) verdict.Compared {
 	return c
 }
 
-// cc returns the violation of the earliest wrong read. It visits the reads key by key, not in time
-// order, because each read is compared only with operations on its own key, which are then close
-// together in memory.
-func (o *order) cc(judged func(*history.Op) bool) *verdict.Violation {
-	found, first := o.thinAirOrCycle(), len(o.nodes)
-	if found != nil {
-		return found
+// cc returns the violation of the earliest read that lacks a write of its causal past.
+func (t *trial) cc(judged func(*history.Op) bool) *verdict.Violation {
+	if v := t.thinAirOrCycle(); v != nil {
+		return v
 	}
-	for _, s := range o.byKey {
-		for _, r := range s.reads {
-			if r >= first {
-				break
-			}
-			if !judged(o.nodes[r].op) {
-				continue
-			}
-			if v := o.checkRead(r); v != nil {
-				found, first = v, r
-			}
+	for r := range t.nodes {
+		if !t.nodes[r].read || !judged(t.nodes[r].op) {
+			continue
+		}
+		if v := t.reappeared(r, t.mustShow); v != nil {
+			return v
+		}
+		if w := t.findCause(r, t.lacks); w >= 0 {
+			return t.missingWrite(w, r)
 		}
 	}
-	return found
+	return nil
 }
 
 // thinAirOrCycle looks for violations that no causal order allows: values without a writer, and
@@ -155,8 +156,8 @@ func (o *order) thinAirOrCycle() *verdict.Violation {
 			}
 		}
 	}
-	if len(o.cyclic) > 0 {
-		ops := o.causalCycle()
+	if o.cycle != nil {
+		ops := o.opsAlong(o.cycle)
 		if len(ops) == 1 {
 			return verdict.Violationf(ops, "a cas found the value %s, which only that cas wrote", show.Text(ops[0].Expect))
 		}
@@ -165,66 +166,24 @@ func (o *order) thinAirOrCycle() *verdict.Violation {
 	return nil
 }
 
-// causalCycle returns a short cycle of causes, without the inner steps of a session. It searches
-// only from the first edges, so there may be a shorter cycle.
-func (o *order) causalCycle() []*history.Op {
-	const tries = 50
-	next, waits := make([][]int, len(o.nodes)), make([]int, len(o.nodes))
-	for _, i := range o.cyclic {
-		waits[i] = 1
-	}
-	for _, i := range o.cyclic {
-		for _, p := range o.nodes[i].preds {
-			if waits[p] > 0 {
-				next[p] = append(next[p], i)
+// findCause returns a write in the causal past of r that r lacks, or -1.
+func (o *order) findCause(r int, lacks func(w, r int) bool) int {
+	for _, chain := range o.nodes[r].keyOps.writes {
+		for w := range o.decidingWrites(chain.nodes[:o.lastKnown(chain, r)+1], func(w int) bool { return w != r }) {
+			if lacks(w, r) {
+				return w
 			}
 		}
 	}
-	successors := func(i int) []int { return next[i] }
-	var best []int
-	n := 0
-	for _, i := range o.cyclic {
-		for _, p := range o.nodes[i].preds {
-			if waits[p] == 0 || n >= tries && best != nil {
-				continue
-			}
-			n++
-			if way := shortestPath(successors, i, p); way != nil && (best == nil || len(way) < len(best)) {
-				best = way
-			}
-		}
-	}
-	return o.cycleOps(nil, best)
+	return -1
 }
 
-// checkRead looks for a write that is in the causal past of r but that r lacks.
-func (o *order) checkRead(r int) *verdict.Violation {
-	if v := o.reappeared(r); v != nil {
-		return v
-	}
-	if o.nodes[r].siblings {
-		return o.checkSiblingsRead(r)
-	}
-	for _, t := range o.nodes[r].keyOps.writes {
-		for w := range o.decidingWrites(t, r) {
-			if o.lacks(w, r) {
-				return o.missingWrite(w, r)
-			}
-		}
-	}
-	return nil
-}
-
-// decidingWrites yields those of the writes t, in the causal past of r, that can decide the result
-// of r: the last put and the deletes after it. Earlier writes were replaced by that put.
-func (o *order) decidingWrites(t chainWrites, r int) func(func(int) bool) {
+// decidingWrites yields those of the owed writes of one chain that can decide a read, the newest first. On a
+// register, the last put has replaced the earlier writes. On siblings, it may not have.
+func (o *order) decidingWrites(writes []int, owed func(int) bool) func(func(int) bool) {
 	return func(yield func(int) bool) {
-		for i := o.lastKnown(t, r); i >= 0; i-- {
-			w := t.nodes[i]
-			if w == r {
-				continue
-			}
-			if !yield(w) || !o.nodes[w].delete {
+		for _, w := range slices.Backward(writes) {
+			if n := &o.nodes[w]; owed(w) && (!yield(w) || !n.delete && !n.siblings && !n.hasTTL) {
 				return
 			}
 		}
@@ -237,31 +196,15 @@ func (o *order) lastKnown(t chainWrites, r int) int {
 	return behind - 1
 }
 
-// checkSiblingsRead checks r against every write in its causal past, because on siblings a later
-// write of a session does not always replace its earlier one. Values that were covered by a write
-// of the causal past must not be returned.
-func (o *order) checkSiblingsRead(r int) *verdict.Violation {
-	for _, t := range o.nodes[r].keyOps.writes {
-		for _, w := range t.nodes[:o.lastKnown(t, r)+1] {
-			if o.lacks(w, r) {
-				return o.missingWrite(w, r)
-			}
-			for _, v := range o.nodes[w].op.Covers {
-				if slices.Contains(o.nodes[r].seen, v) && !o.mayBeForgotten(w, r) {
-					return verdict.Violationf(o.path(w, r), "%s, although %s of its causal past had replaced %s", show.Read(o.nodes[r].op), show.Write(o.nodes[w].op), show.Text(v))
-				}
-			}
-		}
-	}
-	return nil
-}
-
 func (o *order) missingWrite(w, r int) *verdict.Violation {
 	path := o.path(w, r)
-	if got := o.nodes[r].seen; len(got) == 1 {
-		if g, ok := o.writer(o.nodes[r].keyOps, got[0]); ok && !o.r.HasSiblingsPolicy(o.nodes[r].op.Keyspace) {
-			path = append(path, o.nodes[g].op)
+	for _, v := range o.nodes[w].op.Covers {
+		if o.nodes[r].siblings && slices.Contains(o.nodes[r].seen, v) {
+			return verdict.Violationf(path, "%s, although %s of its causal past had replaced %s", show.Read(o.nodes[r].op), show.Write(o.nodes[w].op), show.Text(v))
 		}
+	}
+	if n := &o.nodes[r]; n.readFrom >= 0 && !n.siblings {
+		path = append(path, o.nodes[n.readFrom].op)
 	}
 	by := "session " + show.Text(o.nodes[w].op.Session)
 	if o.nodes[w].op.Session == "" {
@@ -272,21 +215,16 @@ func (o *order) missingWrite(w, r int) *verdict.Violation {
 }
 
 // reappeared looks for a value that the session of r had already seen gone. If an earlier read
-// found the key absent with the value's write in its causal past, the value had been superseded,
+// found the key absent although it owed the value's write, the value had been superseded,
 // and must never return.
-func (o *order) reappeared(r int) *verdict.Violation {
+func (o *order) reappeared(r int, owed func(w, read int) bool) *verdict.Violation {
 	n := &o.nodes[r]
-	if n.op.Session == "" || len(n.seen) == 0 {
-		return nil
-	}
-	for _, a := range n.keyOps.absentReads[n.op.Session] {
-		gone := o.nodes[a].op
-		if gone.End >= n.op.Begin {
-			continue
-		}
-		if _, w := o.supersededValue(n.keyOps, a, n.seen); w != nil {
-			return verdict.Violationf([]*history.Op{w, gone, n.op},
-				"%s (session %s), which the same session had found deleted at %s", show.Read(n.op), show.Text(n.op.Session), show.Time(gone.Start))
+	for _, w := range n.sources {
+		for _, a := range n.keyOps.absentReads[n.op.Session] {
+			if gone := o.nodes[a].op; gone.End < n.op.Begin && owed(w, a) {
+				return verdict.Violationf([]*history.Op{o.nodes[w].op, gone, n.op},
+					"%s (session %s), which the same session had found deleted at %s", show.Read(n.op), show.Text(n.op.Session), show.Time(gone.Start))
+			}
 		}
 	}
 	return nil
@@ -303,21 +241,15 @@ func (ck *Checker) SeenGone(k record.Ref, values []string, excused func(read *hi
 	s := o.byKey[k]
 	for _, session := range slices.Sorted(maps.Keys(s.absentReads)) {
 		for _, a := range s.absentReads[session] {
-			if value, w = o.supersededValue(s, a, values); w != nil && !excused(o.nodes[a].op) && !o.mayBeForgotten(o.indexes[w], a) {
-				return value, w, o.nodes[a].op
+			for _, v := range values {
+				if i, ok := o.writer(s, v); ok && o.mustShow(i, a) && !excused(o.nodes[a].op) && !o.mayBeForgotten(i, a) {
+					return v, o.nodes[i].op, o.nodes[a].op
+				}
 			}
 		}
 	}
 	return "", nil, nil
 }
 
-// supersededValue returns one of the values whose write is in the causal past of the read a, with
-// that write. Since a found the key absent, the value had been superseded by then.
-func (o *order) supersededValue(s *keyOps, a int, values []string) (value string, by *history.Op) {
-	for _, v := range values {
-		if w, ok := o.writer(s, v); ok && o.before(w, a) {
-			return v, o.nodes[w].op
-		}
-	}
-	return "", nil
-}
+// mustShow reports whether causal consistency requires the read r to show the write w.
+func (o *order) mustShow(w, r int) bool { return o.before(w, r) && record.AtLeastCausal(o.nodes[r].op) }

@@ -1,9 +1,10 @@
 package causal
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
-	"sync"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
@@ -35,29 +36,29 @@ type order struct {
 	clock        []int32
 	byKey        map[record.Ref]*keyOps
 	thinAirReads []int // nodes that read a value without a writer in the order
-	cyclic       []int // nodes on a cycle or after one; empty in a valid history
-	readFailed   bool  // a value was read whose write failed
+	cycle        []int // a cycle of causes, which leaves the clocks incomplete
 
-	giveUps []*history.Op // calls after which a session gave up writes
+	assumed map[debt]int // the excuses that check has chosen
+	small   bool         // check tries every choice
+	skewed  bool         // a fault has changed a wall clock
 
-	// Computed once, at the first use.
-	past     func() *past // collectPast
-	suspects func() []int // findSuspects
+	giveUps []*history.Op     // calls after which a session gave up writes
+	older   [byTime + 1]graph // caches olderWrites
 }
 
 // keyOps has the operations on one key. Nodes point to it, which saves looking up the key.
 type keyOps struct {
-	writers map[string]*history.Op // as in record.Record
-	reads   []int                  // indexes of nodes
-	writes  []chainWrites
+	writers  map[string]*history.Op // as in record.Record
+	reads    []int                  // indexes of nodes
+	writes   []chainWrites
+	detached []chainWrites // one for each write that is ordered only within its key
 
 	// Operations that may have removed values, whether their effect was seen or not.
 	deletes   []removal                // by Begin
 	coveredBy map[string][]*history.Op // by value: the writes whose context covered it
 	hasTTL    bool                     // some value has a TTL
 
-	// By session: the first time at which it found a value, and its reads that found none.
-	firstFound  map[string]int64
+	// By session: its reads that found no value, at the levels with monotonic reads.
 	absentReads map[string][]int
 }
 
@@ -77,9 +78,20 @@ type node struct {
 	preds    []int    // direct predecessors
 	read     bool     // whether it has read
 	seen     []string // values that it read; none if the key was absent
-	readFrom int      // the writer of the first value in seen, or -1
+	sources  []int    // the writers of seen
+	deletes  []int    // the deletes that it has seen
+	readFrom int      // the first of sources, or -1
 	write    bool
 	rev      uint64 // on cp, the revision that it wrote or read; for a write without outcome, the one that its readers report; 0 if unknown
+
+	// What else is known of a write. Zero means unknown.
+	dot      dot
+	stamp    uint64
+	dumped   int64  // the seq after which all replicas held its value
+	wins     bool   // they also served it
+	seenAt   uint64 // on cp, the first revision at which a read is assumed to have seen this delete
+	removed  []int  // on ap, the writes that this delete is assumed to have removed
+	replaced uint64 // in a small order, a bit for each write that it replaces
 
 	// Copied from op for speed, because very many pairs of nodes are compared.
 	siblings bool // its keyspace keeps siblings
@@ -100,14 +112,17 @@ type chainWrites struct {
 }
 
 // orderOf builds the causal order. It returns an error if a value was written twice to a key, or if
-// the history is too large.
-func orderOf(r *record.Record) (*order, error) {
+// the history is too large. The indexes of the nodes do not depend on the assumptions.
+func orderOf(r *record.Record, assumed map[debt]int, small bool) (*order, error) {
 	for _, k := range record.SortedKeys(r.Ambiguous) {
 		return nil, fmt.Errorf("%s is written twice to %s, so it does not identify a write", show.Text(r.Ambiguous[k][0].Call.Value), k)
 	}
 	o := &order{r: r, expiry: expiry{r, skews(r.History)}, indexes: make(map[*history.Op]int, len(r.History.Ops)), nodes: make([]node, 0, len(r.History.Ops)), byKey: map[record.Ref]*keyOps{}}
-	o.past, o.suspects = sync.OnceValue(o.collectPast), sync.OnceValue(o.findSuspects)
+	o.assumed, o.small = assumed, small
+	o.skewed = len(o.expiry.skews) > 0 || slices.ContainsFunc(r.History.Faults, func(f history.Window) bool { return f.Fault == "skew-hours" })
 	o.collect()
+	o.assumeDeletes()
+	o.indexDumps()
 	for _, k := range r.Keys {
 		o.indexDeletes(k)
 	}
@@ -116,14 +131,34 @@ func orderOf(r *record.Record) (*order, error) {
 	if size := len(o.nodes) * o.width; size > maxClocks {
 		return nil, fmt.Errorf("%d operations over %d sessions are too many to order", len(o.nodes), o.width)
 	}
-	o.computeClocks()
+	o.clock = make([]int32, len(o.nodes)*o.width)
+	o.cycle = o.causes().walk(o.computeClock)
+	if small {
+		o.closeReplaced()
+	}
 	return o, nil
+}
+
+// assumeDeletes notes that the deletes among the assumed excuses have happened, and that their reads have seen them.
+func (o *order) assumeDeletes() {
+	for _, d := range slices.SortedFunc(maps.Keys(o.assumed), func(a, b debt) int { return cmp.Or(a.r-b.r, a.w-b.w) }) {
+		by, read := &o.nodes[o.assumed[d]], &o.nodes[d.r]
+		if !by.delete {
+			continue
+		}
+		by.write, read.deletes = true, append(read.deletes, o.assumed[d])
+		if by.op.Mode == "ap" {
+			by.removed = append(by.removed, d.w)
+		} else if read.rev > 0 {
+			by.seenAt = min(cmp.Or(by.seenAt, read.rev), read.rev)
+		}
+	}
 }
 
 // collect adds the operations that certainly happened: answered reads, acknowledged writes, and
 // writes without outcome whose value was read or is in the context of another write. It omits
 // everything except plain registers. With fewer operations the order proves less, but nothing
-// wrong.
+// wrong. A delete without outcome gets a node, too, which counts as a write once it is assumed.
 func (o *order) collect() {
 	read := o.observedUnclear()
 	for i := range o.r.History.Ops {
@@ -139,7 +174,7 @@ func (o *order) collect() {
 			seen, answered = []string{op.Expect}, true
 		}
 		write := op.Write() && (op.OK() || op.Unclear() && read[op])
-		if !answered && !write {
+		if !answered && !write && (op.Kind != history.Delete || op.Failed()) {
 			continue
 		}
 		s := o.opsOn(record.KeyOf(op))
@@ -153,6 +188,8 @@ func (o *order) collect() {
 		}
 		if op.Mode == "cp" {
 			n.rev = record.Revision(op)
+		} else if op.Dot != "" && op.OK() {
+			n.dot, _ = parseDot(op.Dot) // an invalid dot orders nothing
 		}
 		o.nodes = append(o.nodes, n)
 	}
@@ -183,7 +220,7 @@ func (o *order) observedUnclear() map[*history.Op]bool {
 func (o *order) opsOn(k record.Ref) *keyOps {
 	s := o.byKey[k]
 	if s == nil {
-		s = &keyOps{writers: o.r.Writers[k], coveredBy: map[string][]*history.Op{}, firstFound: map[string]int64{}, absentReads: map[string][]int{}}
+		s = &keyOps{writers: o.r.Writers[k], coveredBy: map[string][]*history.Op{}, absentReads: map[string][]int{}}
 		o.byKey[k] = s
 	}
 	return s
@@ -252,6 +289,8 @@ func (o *order) assignChains() {
 		n.index = int32(len(l.nodes))
 		if n.write && !record.OrderedByKey(n.op) {
 			o.indexWrite(i)
+		} else if n.write {
+			n.keyOps.detached = append(n.keyOps.detached, chainWrites{nodes: []int{i}})
 		}
 	}
 }
@@ -278,59 +317,52 @@ func (o *order) indexWrite(i int) {
 func (o *order) addEdges() {
 	for i := range o.nodes {
 		n := &o.nodes[i]
-		for j, v := range n.seen {
-			w, ok := o.addWriterEdge(n, v)
+		for _, v := range n.seen {
+			w, ok := o.writer(n.keyOps, v)
 			if !ok {
 				o.thinAirReads = append(o.thinAirReads, i)
 				continue
 			}
-			if w == i { // a cas cannot have found the value that only it wrote
-				n.preds = append(n.preds, i)
-			}
-			if j == 0 {
-				n.readFrom = w
-			}
+			n.preds = append(n.preds, w) // a cas that found its own value is a cycle
+			n.sources = append(n.sources, w)
+			n.readFrom = n.sources[0]
 			if !n.write && o.nodes[w].rev == 0 {
 				o.nodes[w].rev = n.rev
 			}
 		}
-		o.addDeleteEdge(n)
-		if n.read && len(n.seen) == 0 && n.op.Session != "" && record.AtLeastCausal(n.op) {
+		o.addDeleteEdges(n)
+		if n.read && len(n.seen) == 0 && n.op.Session != "" && record.OwnReads(n.op) {
 			n.keyOps.absentReads[n.op.Session] = append(n.keyOps.absentReads[n.op.Session], i)
 		}
-		if n.write && !record.OrderedByKey(n.op) {
-			for _, v := range n.op.Covers {
-				o.addWriterEdge(n, v)
+		for _, v := range n.op.Covers {
+			if w, ok := o.writer(n.keyOps, v); ok && w != i && (n.write || n.delete) && !record.OrderedByKey(n.op) {
+				n.preds = append(n.preds, w)
 			}
 		}
 	}
 }
 
-// addDeleteEdge adds an edge from a delete to a read that found the key absent, if the session had
-// found a value before and only one delete can have removed it.
-func (o *order) addDeleteEdge(n *node) {
-	seen, before := n.keyOps.firstFound[n.op.Session]
-	if len(n.seen) > 0 && (!before || n.op.End < seen) {
-		n.keyOps.firstFound[n.op.Session] = n.op.End
+// addDeleteEdges adds edges to a read from the deletes that it has seen. On cp, a read that found the key absent has
+// seen the last delete up to its revision.
+func (o *order) addDeleteEdges(n *node) {
+	if n.read && len(n.seen) == 0 && n.rev > 0 {
+		last, rev := -1, uint64(0)
+		for _, d := range o.deletesBefore(n) {
+			if d.node >= 0 && rev < o.nodes[d.node].rev && o.nodes[d.node].rev <= n.rev {
+				last, rev = d.node, o.nodes[d.node].rev
+			}
+		}
+		if last >= 0 {
+			n.deletes = append(n.deletes, last)
+		}
 	}
-	if !n.read || len(n.seen) > 0 || !before || seen > n.op.Begin || !record.AtLeastCausal(n.op) || n.op.Session == "" {
-		return
-	}
-	if n.keyOps.hasTTL || len(n.keyOps.deletes) != 1 { // the value may have expired, or another delete may have removed it
-		return
-	}
-	if d := n.keyOps.deletes[0]; d.node >= 0 && d.begin < o.r.Until(n.op) {
-		n.preds = append(n.preds, d.node)
-	}
+	n.preds = append(n.preds, n.deletes...)
 }
 
-// addWriterEdge adds an edge from the writer of a value to n, and returns the writer.
-func (o *order) addWriterEdge(n *node, value string) (w int, ok bool) {
-	if w, ok = o.writer(n.keyOps, value); ok && o.nodes[w].op != n.op {
-		n.preds = append(n.preds, w)
-		o.readFailed = o.readFailed || !o.nodes[w].write
-	}
-	return w, ok
+// deletesBefore returns the deletes that began early enough for a read to see them.
+func (o *order) deletesBefore(read *node) []removal {
+	n, _ := slices.BinarySearchFunc(read.keyOps.deletes, o.r.Until(read.op), func(d removal, seq int64) int { return cmp.Compare(d.begin, seq) })
+	return read.keyOps.deletes[:n]
 }
 
 // writer returns the node that wrote a value.
@@ -339,44 +371,8 @@ func (o *order) writer(s *keyOps, value string) (int, bool) {
 	return w, ok
 }
 
-// computeClocks computes the vector clocks. Nodes without a clock are on a cycle or after one.
-func (o *order) computeClocks() {
-	o.clock = make([]int32, len(o.nodes)*o.width)
-	steps := make([]progress, len(o.nodes))
-	for i := range o.nodes {
-		if !o.computeClock(i, steps) {
-			o.cyclic = append(o.cyclic, i)
-		}
-	}
-}
-
-// progress is the state of the computation of a node's clock.
-type progress uint8
-
-const (
-	untouched progress = iota
-	waiting            // for the clocks of its predecessors; reaching it again means that there is a cycle
-	computed
-)
-
-// computeClock computes the clock of a node after those of its predecessors. It returns false if
-// there is a cycle.
-func (o *order) computeClock(i int, steps []progress) bool {
-	if steps[i] != untouched {
-		return steps[i] == computed
-	}
-	steps[i] = waiting
-	for _, p := range o.nodes[i].preds {
-		if !o.computeClock(p, steps) {
-			return false
-		}
-	}
-	o.joinClocks(i)
-	steps[i] = computed
-	return true
-}
-
-func (o *order) joinClocks(i int) {
+// computeClock computes the vector clock of a node from those of its predecessors.
+func (o *order) computeClock(i int) {
 	mine := o.clockOf(i)
 	for _, p := range o.nodes[i].preds {
 		for c, v := range o.clockOf(p) {
@@ -396,21 +392,27 @@ func (o *order) before(a, b int) bool {
 	return a != b && column >= 0 && o.clockOf(b)[column] >= o.nodes[a].index
 }
 
-// path returns operations that show why a comes before b. It includes the steps between sessions,
-// but not each step within one.
+// path returns operations that show why a comes before b.
 func (o *order) path(a, b int) []*history.Op {
-	way := shortestPath(func(i int) []int { return o.nodes[i].preds }, b, a)
-	if way == nil {
-		return []*history.Op{o.nodes[a].op, o.nodes[b].op}
+	return append(o.opsAlong(o.causes().shortestPath(b, a)), o.nodes[a].op, o.nodes[b].op)
+}
+
+// causes returns the edges from each node to its direct predecessors.
+func (o *order) causes() graph {
+	g := make(graph, len(o.nodes))
+	for i := range g {
+		g[i] = o.nodes[i].preds
 	}
-	slices.Reverse(way)
-	var ops []*history.Op
+	return g
+}
+
+// opsAlong returns the operations of a path or a cycle from effects to causes, without the inner steps of a session.
+func (o *order) opsAlong(way []int) (ops []*history.Op) {
 	for k, i := range way {
-		chain := o.nodes[i].chain
-		if k > 0 && k < len(way)-1 && o.nodes[way[k-1]].chain == chain && o.nodes[way[k+1]].chain == chain {
-			continue
+		n, prev, next := &o.nodes[i], &o.nodes[way[(k+len(way)-1)%len(way)]], &o.nodes[way[(k+1)%len(way)]]
+		if prev.chain != n.chain || next.chain != n.chain || prev.index <= n.index || next.index >= n.index {
+			ops = append(ops, n.op)
 		}
-		ops = append(ops, o.nodes[i].op)
 	}
 	return ops
 }

@@ -89,16 +89,10 @@ func (e *expiry) mayHaveExpired(w, by *history.Op) bool {
 // before r, so that the key is absent.
 func (o *order) supersededByExpired(w, r int) bool {
 	n := &o.nodes[r]
-	return slices.ContainsFunc(o.r.ByKey[record.KeyOf(n.op)], func(by *history.Op) bool {
+	return n.keyOps.hasTTL && slices.ContainsFunc(o.r.ByKey[record.KeyOf(n.op)], func(by *history.Op) bool {
 		takes := by.Covers == nil || len(by.Covers) > 0
 		return takes && by.Begin < o.r.Until(n.op) && o.expiry.mayHaveExpired(by, n.op) && o.nodes[w].op.Begin < o.r.EffectUntil(by) && !o.deletedBefore(w, o.indexOf(by))
 	})
-}
-
-// mayBeAbsent reports whether r may lack w without a violation: w may have been deleted, its TTL
-// may have ended, or that of a value that superseded it.
-func (o *order) mayBeAbsent(w, r int) bool {
-	return o.mayBeDeleted(w, r) || o.expiry.mayHaveExpired(o.nodes[w].op, o.nodes[r].op) || o.supersededByExpired(w, r)
 }
 
 // CheckTTLs checks values with a TTL on ap keyspaces. A read with such a value in its causal past must
@@ -133,7 +127,7 @@ func (ck *Checker) CheckTTLs(c *verdict.Compared) (gone int, v *verdict.Violatio
 			v = o.expiry.tooLateAP(n.op, puts)
 		}
 		if v == nil && record.AtLeastCausal(n.op) && slices.ContainsFunc(puts, func(w *history.Op) bool { return slices.Contains(n.seen, w.Call.Value) }) {
-			v = o.reappeared(i)
+			v = o.reappeared(i, o.mustShow)
 		}
 		if v != nil {
 			return gone, v, nil

@@ -3,7 +3,6 @@ package causal
 import (
 	"fmt"
 	"slices"
-	"sort"
 	"strings"
 	"time"
 
@@ -14,19 +13,12 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// lacks reports whether the result of read r proves that r lacks write w: r returned neither w nor
-// anything that can have replaced w.
-//
-// On a register (cp, and lww on ap), any write that does not come before w can have replaced it. So
-// r lacks w if it returned a write that comes before w. On cp, revisions also order concurrent
-// writes.
-//
-// On siblings, a write replaces only what its context covered. So r lacks w unless it returned w,
-// or a write that covered w, directly or through others. A value whose TTL may have ended still
-// replaces what it superseded, and need not be returned itself.
-//
-// lacks returns false if r need not show w, because w may be lost.
-func (o *order) lacks(w, r int) bool { return o.isMissing(w, r) && !o.mayBeForgotten(w, r) }
+// lacks reports whether the result of read r by itself proves that r lacks write w: r returned neither w nor anything
+// that can have replaced w. It returns false if r need not show w, because w may be lost.
+func (o *order) lacks(w, r int) bool {
+	excuses, shown := o.excuses(w, r)
+	return !shown && len(excuses) == 0 && !o.mayBeForgotten(w, r)
+}
 
 // mayBeForgotten reports whether the dependency of r on w may have been dropped. A group drops its dependencies on the
 // lost writes of other groups, and a session drops the writes that it gives up. Within one group nothing is dropped,
@@ -88,86 +80,134 @@ func (o *order) beforeInGroup(w, r int) bool {
 	return false
 }
 
-// isMissing is lacks for a store that loses no writes.
-func (o *order) isMissing(w, r int) bool {
-	n := &o.nodes[r]
-	if w != r && w != n.readFrom && 0 < n.rev && n.rev < o.nodes[w].rev {
-		return true
-	}
-	register := !n.siblings && len(n.seen) > 0 // one value, which usually decides at once
-	if w == r || register && (n.readFrom < 0 || n.readFrom == w || !o.before(n.readFrom, w)) {
-		return false
-	}
-	gone := o.nodes[w].delete
+// excuses returns the writes that can explain why the read r did not return the write w: the value of a register that
+// r returned, if that is newer, and the deletes that may have removed w. On lww it can be either, because a delete of
+// the winner reveals the concurrent values that it spared. In a large order, two excuses stand for all.
+//
+// shown is true if r needs no excuse, or has one from which nothing follows, such as a TTL.
+func (o *order) excuses(w, r int) (excuses []int, shown bool) {
+	n, write := &o.nodes[r], &o.nodes[w]
+	cp, found := n.op.Mode == "cp", len(n.seen) > 0
 	switch {
-	case o.nodes[w].hasTTL && o.expiry.mayHaveExpired(o.nodes[w].op, n.op):
-		return false
+	case w == r, w == n.readFrom && !n.siblings:
+		return nil, true
+	case 0 < n.rev && n.rev < write.rev:
+		return nil, false
+	case write.hasTTL && o.expiry.mayHaveExpired(write.op, n.op):
+		return nil, true
+	case o.replacesResult(w, n):
+		return nil, false
+	case write.delete && !(cp && found):
+		return nil, true
 	case n.siblings:
-		return !gone && !o.returned(w, r, map[int]bool{})
-	case len(n.seen) == 0:
-		return !gone && !o.mayBeDeleted(w, r) && !o.supersededByExpired(w, r)
-	}
-	return !gone || o.removed(o.nodes[w].op, n.readFrom)
-}
-
-// mayBeDeleted reports whether a delete can have removed w before r was answered. It starts with
-// the newest deletes, which are the most likely ones.
-func (o *order) mayBeDeleted(w, r int) bool {
-	n := &o.nodes[r]
-	deletes, end := n.keyOps.deletes, o.r.Until(n.op)
-	late := sort.Search(len(deletes), func(i int) bool { return deletes[i].begin >= end })
-	for _, d := range slices.Backward(deletes[:late]) {
-		if o.nodes[w].op.Begin < o.r.EffectUntil(d.op) && !o.deletedBefore(w, d.node) && o.mayHaveRemoved(d.op, w) {
-			return true
+		return o.coveringDeletes(w, n)
+	case found && (n.readFrom < 0 || o.before(w, n.readFrom)), o.supersededByExpired(w, r):
+		return nil, true
+	case found:
+		if excuses = []int{n.readFrom}; cp {
+			return excuses, false
 		}
 	}
-	return false
+	for _, d := range slices.Backward(o.deletesBefore(n)) {
+		switch {
+		case len(excuses) > 1 && !o.small:
+			return excuses, false
+		case !o.mayHaveRemoved(d, w):
+		case d.node < 0:
+			return nil, true
+		case !o.replacesResult(d.node, n) && (n.rev == 0 || o.nodes[d.node].rev <= n.rev):
+			excuses = append(excuses, d.node)
+		}
+	}
+	return excuses, false
+}
+
+// coveringDeletes is excuses on siblings, where a write replaces only what its context covered. It follows the
+// contexts from w to the values that the read returned, and to deletes.
+func (o *order) coveringDeletes(w int, read *node) (deletes []int, shown bool) {
+	visited := map[int]bool{}
+	for stack := []int{w}; len(stack) > 0 && (o.small || len(deletes) < 2); {
+		w, stack = stack[len(stack)-1], stack[:len(stack)-1]
+		if slices.Contains(read.sources, w) {
+			return nil, true
+		}
+		for _, c := range read.keyOps.coveredBy[o.nodes[w].op.Call.Value] {
+			// A prefix delete may have removed any part of what it covers.
+			more := c.Prefix == "" && slices.ContainsFunc(c.Covers, func(v string) bool { return slices.Contains(read.seen, v) })
+			i := o.indexOf(c)
+			switch {
+			case c.Begin > o.r.Until(read.op) || more:
+			case i < 0 && c.Kind == history.Delete, o.expiry.mayHaveExpired(c, read.op):
+				return nil, true
+			case i < 0 || visited[i] || o.small && o.replacesResult(i, read):
+			case c.Kind == history.Delete:
+				deletes = append(deletes, i)
+			default:
+				stack = append(stack, i)
+			}
+			visited[i] = true
+		}
+	}
+	return deletes, false
 }
 
 // deletedBefore reports whether delete d is in the causal past of w, so that d cannot have removed
 // w. d is -1 if the delete is not part of the causal order.
 func (o *order) deletedBefore(w, d int) bool { return d >= 0 && o.before(d, w) }
 
-// removed reports whether delete d, which comes after w, certainly removed w. Without a context, it
-// removes everything that its coordinator had. With one, it removes what the context covered, and
-// the writes before that.
-func (o *order) removed(d *history.Op, w int) bool {
-	if d.Covers == nil {
-		return true
-	}
-	return slices.ContainsFunc(d.Covers, func(v string) bool {
-		c, ok := o.writer(o.nodes[w].keyOps, v)
-		return ok && (c == w || o.before(w, c))
-	})
-}
-
-// mayHaveRemoved reports whether delete d can have removed w. On lww, the context of a read also
-// covers values that the read did not return.
-func (o *order) mayHaveRemoved(d *history.Op, w int) bool {
-	losers := len(d.Covers) > 0 && !o.r.HasSiblingsPolicy(d.Keyspace) && (!o.r.RealTime() || o.nodes[w].op.Begin < d.Begin)
-	return losers || o.removed(d, w)
-}
-
-// returned reports whether r returned w, or a write that covered w, directly or through others.
-// asked has the visited writes, in case contexts cover each other.
-func (o *order) returned(w, r int, asked map[int]bool) bool {
-	value, n := o.nodes[w].op.Call.Value, &o.nodes[r]
-	if slices.Contains(n.seen, value) {
-		return true
-	}
-	if asked[w] {
+// mayHaveRemoved reports whether a delete can have removed the value w of a register. On lww, the context of a read
+// also covers values that the read did not return.
+func (o *order) mayHaveRemoved(d removal, w int) bool {
+	n, end := &o.nodes[w], o.r.EffectUntil(d.op)
+	switch rev := record.Revision(d.op); {
+	case n.op.Begin >= end, o.deletedBefore(w, d.node), 0 < rev && rev < n.rev:
 		return false
+	case slices.Contains(d.op.Covers, n.op.Call.Value), d.node >= 0 && o.replaces(d.node, w):
+		return true
+	case end <= n.dumped && !o.mayBeLost(d.op, n.dumped):
+		return false // the value has survived it
 	}
-	asked[w] = true
-	return slices.ContainsFunc(n.keyOps.coveredBy[value], func(c *history.Op) bool {
-		// A prefix delete may have removed any part of what it covers.
-		more := c.Prefix == "" && slices.ContainsFunc(c.Covers, func(v string) bool { return slices.Contains(n.seen, v) })
-		if c.Begin > o.r.Until(n.op) || more { // then the values that r returned would be superseded, too
-			return false
+	return d.op.Covers == nil || len(d.op.Covers) > 0 && (!o.r.RealTime() || n.op.Begin < d.begin)
+}
+
+// replacesResult reports whether the write w replaces a value that a read has returned.
+func (o *order) replacesResult(w int, read *node) bool {
+	return slices.ContainsFunc(read.sources, func(v int) bool { return v != w && o.replaces(w, v) })
+}
+
+// replaces reports whether no replica that has the write by can return the write w of the same key. Without a context,
+// a write replaces everything that its replica had. With one, a delete removes what the context covered, and on lww
+// the writes before that.
+func (o *order) replaces(by, w int) bool {
+	n := &o.nodes[by]
+	switch {
+	case n.replaced>>w&1 != 0, slices.Contains(n.op.Covers, o.nodes[w].op.Call.Value), slices.Contains(n.removed, w):
+		return true
+	case n.siblings:
+		return false
+	case n.op.Covers == nil:
+		return o.before(w, by) || o.hadReached(&o.nodes[w], n)
+	}
+	return o.before(w, by) && (!n.delete || slices.ContainsFunc(n.op.Covers, func(v string) bool {
+		c, ok := o.writer(n.keyOps, v)
+		return ok && o.before(w, c)
+	}))
+}
+
+// closeReplaced makes replaces transitive. The order must be small.
+func (o *order) closeReplaced() {
+	for again := true; again; {
+		again = false
+		for by := range o.nodes {
+			n := &o.nodes[by]
+			for w := 0; (n.write || n.delete) && w < len(o.nodes); w++ {
+				old := &o.nodes[w]
+				if all := n.replaced | old.replaced | 1<<w; all != n.replaced && old.write && old.keyOps == n.keyOps && o.replaces(by, w) {
+					n.replaced, again = all, true
+				}
+			}
 		}
-		i, known := o.indexes[c]
-		return c.Kind == history.Delete || o.expiry.mayHaveExpired(c, n.op) || known && o.returned(i, r, asked)
-	})
+	}
 }
 
 // MustShow returns a function that reports whether a read must show a write because of its level,
@@ -184,7 +224,7 @@ func MustShow(op *history.Op) func(w *history.Op) bool {
 		if err != nil || bound == 0 {
 			return nil // the level has no valid bound
 		}
-		return func(w *history.Op) bool { return w.End < op.Begin && op.Start-w.Stop > bound }
+		return dueAfter(op, bound)
 	case "quorum":
 		if op.Mode == "cp" {
 			return nil // on cp it is a strong read, which linearizable checks
@@ -194,44 +234,55 @@ func MustShow(op *history.Op) func(w *history.Op) bool {
 	return nil
 }
 
-// Staleness checks bounded reads, by the clock of the recorder, and quorum reads of ap keyspaces. A
-// read shows a write if it returned its value or one that can have replaced it: see lacks. On cp,
-// the revisions decide.
-func (ck *Checker) Staleness() verdict.Result {
+// dueAfter returns a function that reports whether a write was acknowledged more than bound before a read began.
+func dueAfter(read *history.Op, bound time.Duration) func(w *history.Op) bool {
+	return func(w *history.Op) bool { return w.End < read.Begin && (bound == 0 || read.Start-w.Stop > bound) }
+}
+
+// Staleness checks bounded reads, by the clock of the recorder, and quorum reads of ap keyspaces.
+func (ck *Checker) Staleness() verdict.Result { return ck.checkDue(MustShow, byTimeOnCP) }
+
+// Fresh checks that every get, whatever its level, shows the writes that were acknowledged more than bound before it.
+func (ck *Checker) Fresh(bound time.Duration) verdict.Result {
+	return ck.checkDue(func(read *history.Op) func(*history.Op) bool { return dueAfter(read, bound) }, byTime)
+}
+
+// checkDue checks that each get shows the acknowledged writes that are due for it. dueFor is like MustShow.
+func (ck *Checker) checkDue(dueFor func(*history.Op) func(*history.Op) bool, e evidence) verdict.Result {
 	o, err := ck.acyclicOrder()
 	if err != nil {
 		return verdict.Result{Verdict: verdict.Unknown, Sentence: err.Error()}
 	}
 	var c verdict.Compared
+	var reads []int
 	kinds := map[string]int{}
 	for i := range o.nodes {
 		n := &o.nodes[i]
-		must := MustShow(n.op)
-		if must == nil || !n.read {
+		due := dueFor(n.op)
+		if due == nil || n.op.Kind != history.Get {
 			continue
 		}
 		if ck.r.Timeless && record.Level(n.op) == "bounded" {
 			return verdict.WithoutClock
 		}
-		owed := 0
-		for _, w := range ck.r.ByKey[record.KeyOf(n.op)] {
-			if !w.Write() || !w.OK() || !must(w) {
-				continue
-			}
-			owed++
-			if o.provesMissing(w, i) {
-				return missedWrite(w, n.op).Missing(w, n.op).Result("staleness").With(c)
-			}
-		}
-		if owed == 0 {
+		if !slices.ContainsFunc(ck.r.ByKey[record.KeyOf(n.op)], func(w *history.Op) bool { return w.Write() && w.OK() && due(w) }) {
 			continue // a read that could not miss anything proves nothing
 		}
-		c.Ops++
+		c.Ops, reads = c.Ops+1, append(reads, i)
 		kinds[record.Level(n.op)]++
 		ck.r.CountInFault(&c, n.op.Begin)
 		if slices.ContainsFunc(n.seen, func(v string) bool { return record.ByOther(n.keyOps.writers[v], n.op) }) {
 			c.ReadsOfOthers++
 		}
+	}
+	judge := func(t *trial) (v *verdict.Violation) {
+		for i := 0; v == nil && i < len(reads); i++ {
+			v = t.findStale(reads[i], dueFor(t.nodes[reads[i]].op))
+		}
+		return v
+	}
+	if v := o.check(claim{judge: judge, evidence: e, shared: true}); v != nil {
+		return v.Result("staleness").With(c)
 	}
 	return verdict.Result{
 		Verdict: verdict.Pass, Stage: "staleness", Compared: c,
@@ -239,14 +290,18 @@ func (ck *Checker) Staleness() verdict.Result {
 	}
 }
 
-// provesMissing reports whether the result of read r proves that it lacks w.
-func (o *order) provesMissing(w *history.Op, r int) bool {
-	n := &o.nodes[r]
-	if n.op.Mode == "cp" && w.Revision != nil && n.op.Revision != nil {
-		return *n.op.Revision < *w.Revision
+// findStale looks for an acknowledged write that is due for the read r, and that r lacks.
+func (t *trial) findStale(r int, due func(*history.Op) bool) *verdict.Violation {
+	n := &t.nodes[r]
+	for _, chain := range slices.Concat(n.keyOps.writes, n.keyOps.detached) {
+		isDue := func(w int) bool { return t.nodes[w].op.OK() && due(t.nodes[w].op) }
+		for w := range t.decidingWrites(chain.nodes[:t.lastBegun(chain, n.op.Begin)+1], isDue) {
+			if t.lacks(w, r) {
+				return missedWrite(t.nodes[w].op, n.op).Missing(t.nodes[w].op, n.op)
+			}
+		}
 	}
-	i, known := o.indexes[w]
-	return known && o.lacks(i, r)
+	return nil
 }
 
 func missedWrite(w, r *history.Op) *verdict.Violation {

@@ -87,15 +87,6 @@ func actorOf(dot string) string {
 	return actor
 }
 
-// keyspaceID returns the ID of the keyspace in the name of a group, or 0.
-func keyspaceID(group string) uint64 {
-	before, _, found := strings.Cut(group, "/")
-	if id, err := strconv.ParseUint(before, 10, 64); found && err == nil {
-		return id
-	}
-	return 0
-}
-
 // epochsAP returns the first and the last epoch that may have answered an operation on ap.
 func (k *keyspace) epochsAP(op *history.Op) (first, last int) {
 	g, _ := k.groupOf(op)
@@ -106,7 +97,7 @@ func (k *keyspace) epochsAP(op *history.Op) (first, last int) {
 		}
 		return 0, last
 	}
-	id := keyspaceID(op.Group)
+	id := record.Generation(op.Group)
 	for i, c := range g[:last] {
 		switch {
 		case c.NewID > 0 && id > 0 && id < c.NewID:

@@ -39,7 +39,7 @@ func (l *Ledger) checkGenerations(places []placement) *verdict.Violation {
 		return nil
 	}
 	generation := func(p placement) uint64 { return record.Generation(p.group) }
-	places = slices.DeleteFunc(slices.Clone(places), func(p placement) bool { return p.op.Unclear() })
+	places = slices.DeleteFunc(slices.Clone(places), func(p placement) bool { return p.op.Unclear() || p.absent })
 	slices.SortStableFunc(places, func(a, b placement) int { return cmp.Compare(generation(a), generation(b)) })
 	var highest, inherited placement
 	for i, p := range places {
@@ -55,7 +55,7 @@ func (l *Ledger) checkGenerations(places []placement) *verdict.Violation {
 		}
 		places[i].lo, places[i].hi = generation(p), generation(p)+1
 	}
-	if over, late := firstLate(places, func(*placement) any { return nil }); late != nil {
+	if over, late := l.firstLate(places, func(*placement) any { return nil }); late != nil {
 		return verdict.Violationf([]*history.Op{over.op, late.op}, "the old group %s served the %s at %s after the new group %s had served the %s at %s",
 			show.Text(late.group), late.op.Kind, atKey(late.op), show.Text(over.group), over.op.Kind, atKey(over.op))
 	}

@@ -26,11 +26,11 @@ func (l *Ledger) proveOrder() verdict.Proof {
 	if v := cmp.Or(l.checkReads(places), l.checkOpenWrites(), l.checkGenerations(places)); v != nil {
 		return verdict.Proof{Wrong: v}
 	}
-	if over, late := firstLate(places, func(p *placement) any { return p.group }); late != nil {
+	if over, late := l.firstLate(places, func(p *placement) any { return p.group }); late != nil {
 		return verdict.Proof{Wrong: verdict.Violationf([]*history.Op{over.op, late.op}, "%s at %s is at revision %d, but %s at %s, which had completed earlier, is at revision %d",
 			late.op.Kind, atKey(late.op), late.lo, over.op.Kind, atKey(over.op), over.at)}
 	}
-	return verdict.Proof{Proved: enough}
+	return verdict.Proof{Proved: enough && !slices.ContainsFunc(places, func(p placement) bool { return p.unsure })}
 }
 
 // checkReads checks what each operation has read against the versions at its revision.
@@ -50,6 +50,8 @@ type placement struct {
 	lo, hi uint64 // from lo up to, but not including, hi; for a write, hi is 0
 	at     uint64 // the chosen revision
 	end    int64
+	absent bool // it found no value and names revision 0, which fits wherever the key is absent
+	unsure bool // it fits only if an unknown delete has happened
 }
 
 // placements returns the ranges of all selected operations. enough is false if the revision of one
@@ -87,6 +89,7 @@ func (l *Ledger) placementOf(op *history.Op) (p placement, ok bool) {
 	}
 	switch {
 	case answered && len(seen) == 0:
+		p.absent = p.lo == 0
 		return exactly()
 	case answered && p.lo == 0:
 		return placement{op: op}, true // without a revision, nothing ties the value to a version
@@ -133,7 +136,7 @@ func (l *Ledger) placeOpenWrite(op *history.Op) (placement, bool) {
 // firstLate places each operation as early as possible after those that had ended before it began.
 // If that is too late for an operation, it returns this operation as late, and the earlier one that
 // causes it as over. Only operations of the same group are ordered in this way.
-func firstLate(places []placement, group func(*placement) any) (over, late *placement) {
+func (l *Ledger) firstLate(places []placement, group func(*placement) any) (over, late *placement) {
 	type edge struct {
 		seq int64
 		end bool
@@ -160,11 +163,24 @@ func firstLate(places []placement, group func(*placement) any) (over, late *plac
 			continue
 		}
 		e.at = max(e.lo, over.at)
-		if e.hi != 0 && e.at >= e.hi || e.hi == 0 && over.at >= e.lo {
+		if e.hi != 0 && e.at >= e.hi && !(e.absent && l.moveToAbsence(e.placement)) || e.hi == 0 && over.at >= e.lo {
 			return over, e.placement
 		}
 	}
 	return nil, nil
+}
+
+// moveToAbsence moves a read to the next revision at which its key may be absent. It returns false if there is none.
+func (l *Ledger) moveToAbsence(p *placement) bool {
+	v, ok := l.at(p.op.Key, p.at)
+	if p.unsure = ok && !v.gone && l.mayRemove(p.op.Key, history.Open); p.unsure || !ok {
+		return true
+	}
+	for ok && !v.gone {
+		v, ok = l.next(p.op.Key, v.rev)
+	}
+	p.at = max(p.at, v.rev)
+	return ok
 }
 
 func atKey(op *history.Op) string {
@@ -212,16 +228,16 @@ func (l *Ledger) ProveSessionOrder() verdict.Proof {
 	}
 	places, enough := l.placements(record.Sequenced)
 	writes := slices.DeleteFunc(slices.Clone(places), func(p placement) bool { return p.hi != 0 })
-	if _, late := firstLate(writes, session); late != nil {
+	if _, late := l.firstLate(writes, session); late != nil {
 		return verdict.Proof{}
 	}
 	if v := l.checkReads(places); v != nil {
 		return verdict.Proof{Wrong: v}
 	}
-	if over, late := firstLate(places, session); late != nil {
+	if over, late := l.firstLate(places, session); late != nil {
 		return verdict.Proof{Wrong: l.olderState(over, late)}
 	}
-	return verdict.Proof{Proved: enough}
+	return verdict.Proof{Proved: enough && !slices.ContainsFunc(places, func(p placement) bool { return p.unsure })}
 }
 
 // olderState returns the violation for a session that has read an older state than before.

@@ -47,7 +47,7 @@ func historyOf(acts []record.Act) *linearize.History[record.Register] {
 		a := &acts[i]
 		h.Ops[i] = linearize.Op{Call: a.Call, Return: a.Return, Open: !a.Sure, ReadOnly: !a.Writes}
 	}
-	if !hasIncr(acts) {
+	if !slices.ContainsFunc(acts, func(a record.Act) bool { return a.Adds || a.HasContext() }) {
 		h.Register = make([]linearize.Access[record.Register], len(acts))
 		for i := range acts {
 			h.Register[i] = accessOf(&acts[i])
@@ -61,7 +61,7 @@ func historyOf(acts []record.Act) *linearize.History[record.Register] {
 	}
 	classes := map[effect]int32{}
 	for i := range acts {
-		if a := &acts[i]; !a.Sure {
+		if a := &acts[i]; !a.Sure && !a.HasContext() {
 			e := effect{accessOf(a), a.Adds, a.Delta}
 			classes[e] = cmp.Or(classes[e], int32(len(classes)+1))
 			h.Ops[i].Class = classes[e]
@@ -99,12 +99,12 @@ func hasBlindRefusal(acts []record.Act) bool {
 	return slices.ContainsFunc(acts, func(a record.Act) bool { return a.NotSeen != "" && !a.Reads })
 }
 
-// oneWriterEach reports whether each value identifies its write.
+// oneWriterEach reports whether each value identifies its write, and each delete leaves the key absent.
 func oneWriterEach(acts []record.Act) bool {
 	written := map[string]bool{}
 	for i := range acts {
-		if a := &acts[i]; a.Writes && !a.Deletes {
-			if a.Adds || written[a.Value] {
+		if a := &acts[i]; a.Writes && !a.Deletes || a.HasContext() {
+			if a.Adds || a.Deletes || written[a.Value] {
 				return false
 			}
 			written[a.Value] = true
@@ -348,6 +348,7 @@ func selfContained(part, whole []record.Act) bool {
 		absences = absences || a.Reads && a.Absent
 	}
 	return !(absences && deletes > 0) && !slices.ContainsFunc(part, func(a record.Act) bool {
-		return (a.Reads || a.OpenCAS()) && !a.Absent && missing[value{a.Ref(), a.Seen}] != 0
+		lacksCovered := absences && slices.ContainsFunc(a.Op.Covers, func(v string) bool { return missing[value{a.Ref(), v}] != 0 })
+		return lacksCovered || (a.Reads || a.OpenCAS()) && !a.Absent && missing[value{a.Ref(), a.Seen}] != 0
 	})
 }

@@ -91,7 +91,7 @@ func (ck *Checker) interleave(space string, timeout time.Duration) verdict.Resul
 			continue
 		}
 		onKey := record.ActsIf(record.Sequenced, ck.r.ByKey[k])
-		if _, ambiguous := ck.r.Ambiguous[k]; !ambiguous && !hasBlindRefusal(onKey) {
+		if oneWriterEach(onKey) && !hasBlindRefusal(onKey) {
 			onKey = prune(onKey) // which needs values that identify their writes
 		}
 		acts = append(acts, onKey...)
@@ -281,7 +281,7 @@ func (s *interleaving) search() bool {
 			}
 			was := s.now[s.keys[i]]
 			s.place(i)
-			if (was < 0 || s.unread[was] == 0) && s.search() { // otherwise a pending read could never find its value again
+			if (was < 0 || s.unread[was] == 0 || s.now[s.keys[i]] == was) && s.search() { // otherwise a pending read could never find its value again
 				return true
 			}
 			s.remove(i, was)
@@ -336,9 +336,9 @@ func (s *interleaving) fits(i int) bool {
 // place appends act i to the order.
 func (s *interleaving) place(i int) {
 	s.mark(i, true, -1)
-	if a := &s.acts[i]; a.Deletes {
+	if a, was := &s.acts[i], s.now[s.keys[i]]; a.Deletes && was >= 0 && !a.Spares(s.acts[was].Value) {
 		s.now[s.keys[i]] = -1
-	} else if a.Writes {
+	} else if a.Writes && !a.Deletes {
 		s.now[s.keys[i]] = i
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
@@ -19,11 +20,41 @@ var levels = map[guarantee.Claim]store.Level{
 	guarantee.Linearizable: store.Strong, guarantee.ReadYourWrites: store.ReadYourWrites, guarantee.MonotonicReads: store.Monotonic,
 }
 
-// History returns a rewritten copy of the history, without the operations that the checker of the claim cannot
+// Limits of the search in Check, in operations.
+const (
+	maxSearched = 200     // of the history
+	maxWork     = 200_000 // of all its copies together
+)
+
+// Check applies a checker to rewritten copies of the history. If values repeat, each copy
+// has another choice of the writes that were read, and the result is a failure only if every choice fails.
+func Check(r *record.Record, claim guarantee.Claim, check func(*history.History) verdict.Result) verdict.Result {
+	work := 0
+	var search func(picks []int) verdict.Result
+	search = func(picks []int) verdict.Result {
+		c := &choices{picks: picks, searched: len(r.Ops) <= maxSearched}
+		res := check(rewrite(r, claim, c))
+		if work += len(r.Ops); res.Verdict == verdict.Fail || res.Verdict == verdict.Unknown || !c.searched || work > maxWork {
+			return res
+		}
+		for i := range c.open {
+			switch next := search(append(picks, i)); {
+			case next.Verdict != verdict.Fail && next.Verdict != verdict.Unknown:
+				return next
+			case res.Verdict != verdict.Fail: // Unknown means that the choice makes a cycle of causes
+				res = next
+			}
+		}
+		return res
+	}
+	return search(nil)
+}
+
+// rewrite returns a rewritten copy of the history, without the operations that the checker of the claim cannot
 // judge. Operations keep their IDs. A call without a session gets that of its client or process.
-func History(r *record.Record, claim guarantee.Claim) *history.History {
+func rewrite(r *record.Record, claim guarantee.Claim, c *choices) *history.History {
 	h := *r.History
-	h.Ops, h.Replicas, h.Restores, h.Losses, h.Networks = make([]history.Op, 0, len(r.Ops)), nil, nil, nil, nil
+	h.Ops, h.Restores, h.Losses, h.Networks = make([]history.Op, 0, len(r.Ops)), nil, nil, nil
 	singleCopy := claim == guarantee.Linearizable || claim == guarantee.Sequential
 	isPlain := plainOps(r)
 	for i, original := range r.Ops {
@@ -50,7 +81,7 @@ func History(r *record.Record, claim guarantee.Claim) *history.History {
 	case claim == guarantee.Sequential:
 		joinGroups(r, h.Ops)
 	case !singleCopy:
-		h.Ops = withUniqueValues(h.Ops, claim)
+		makeValuesUnique(&h, claim, c)
 	}
 	return &h
 }
@@ -87,15 +118,12 @@ func plainOps(r *record.Record) func(*history.Op) bool {
 	}
 }
 
-// asCP turns an ap operation into one on a single copy of the data.
+// asCP turns an ap operation into one on a single copy of the data. A delete keeps its context: see record.Act.Spares.
 func asCP(op *history.Op) {
-	if op.Kind == history.Delete && op.Covers != nil && op.OK() {
-		op.Outcome = store.Unclear // it spares the values that its context does not cover
-	}
 	if len(op.Values) > 1 { // different siblings become a value that nobody wrote
 		op.Values = []string{strings.Join(slices.Compact(slices.Clone(op.Values)), "\x00")}
 	}
-	op.Mode, op.Conflict, op.Covers, op.Revision = "cp", "", nil, nil
+	op.Mode, op.Conflict, op.Revision = "cp", "", nil
 }
 
 // joinGroups makes each keyspace one group. It removes the revisions that then no longer form one order.

@@ -1,6 +1,7 @@
 package raise
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sort"
@@ -10,26 +11,57 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
-// withUniqueValues gives each write of a repeated value a value of its own, because the causal order needs values
+// makeValuesUnique gives each write of a repeated value a value of its own, because the causal order needs values
 // that identify their writes. It leaves out the reads whose write remains uncertain, which cannot cause a violation.
-func withUniqueValues(ops []history.Op, claim guarantee.Claim) []history.Op {
-	byKey := map[record.Ref][]*history.Op{}
+func makeValuesUnique(h *history.History, claim guarantee.Claim, c *choices) {
+	ops, byKey := h.Ops, map[record.Ref][]*history.Op{}
 	for i := range ops {
 		byKey[record.KeyOf(&ops[i])] = append(byKey[record.KeyOf(&ops[i])], &ops[i])
 	}
-	for _, onKey := range byKey {
-		if k := newKey(onKey, claim); k.repeats {
-			k.rewrite(onKey)
+	for _, ref := range record.SortedKeys(byKey) {
+		if k := newKey(byKey[ref], claim, c); k.repeats {
+			k.rewrite(byKey[ref])
+			h.Replicas = nil // their values name no write
 		}
 	}
-	return slices.DeleteFunc(ops, func(op history.Op) bool { return op.Kind == leftOut })
+	h.Ops = slices.DeleteFunc(ops, func(op history.Op) bool { return op.Kind == leftOut })
 }
 
-// leftOut marks the operations that withUniqueValues removes.
+// leftOut marks the operations that makeValuesUnique removes.
 const leftOut history.Kind = ""
+
+// choices selects a write wherever a value fits several.
+type choices struct {
+	picks    []int // an index for each of the next such places
+	open     int   // the number of writes at the first place without a pick
+	searched bool  // Check tries them all
+}
+
+// rename replaces values by the new values of their writes. It returns false if one of these is uncertain.
+func (c *choices) rename(values []string, sources func(string) []*history.Op) (renamed []string, ok bool) {
+	renamed = slices.Clone(values)
+	for i, value := range values {
+		writes := sources(value)
+		if slices.Contains(values[:i], value) { // equal siblings have different writes
+			writes = slices.DeleteFunc(slices.Clone(writes), func(w *history.Op) bool { return slices.Contains(renamed[:i], w.Call.Value) })
+		}
+		switch {
+		case len(writes) == 0: // the checker reports a value that nobody wrote
+		case len(writes) == 1:
+			renamed[i] = writes[0].Call.Value
+		case len(c.picks) == 0:
+			c.open = cmp.Or(c.open, len(writes))
+			return nil, false
+		default: // the latest write is the most likely one
+			renamed[i], c.picks = writes[len(writes)-1-c.picks[0]].Call.Value, c.picks[1:]
+		}
+	}
+	return renamed, true
+}
 
 // key has the writes of one key.
 type key struct {
+	*choices
 	claim   guarantee.Claim
 	repeats bool
 	writes  map[string][]*history.Op // by original value, in call order
@@ -55,9 +87,9 @@ type knowledge struct {
 	since int64
 }
 
-func newKey(ops []*history.Op, claim guarantee.Claim) *key {
+func newKey(ops []*history.Op, claim guarantee.Claim, c *choices) *key {
 	k := &key{
-		claim: claim, writes: map[string][]*history.Op{}, unnamed: map[string][]*history.Op{},
+		choices: c, claim: claim, writes: map[string][]*history.Op{}, unnamed: map[string][]*history.Op{},
 		named: map[version]*history.Op{}, known: map[string]knowledge{},
 	}
 	for _, op := range ops {
@@ -84,22 +116,26 @@ func (k *key) rewrite(ops []*history.Op) {
 	}
 	horizon := int64(history.Open) // from here on it is unknown which values were replaced
 	for _, op := range ops {
-		if slices.ContainsFunc(op.Covers, func(v string) bool { return len(calledBefore(k.writes[v], op.Begin)) > 1 }) {
-			horizon, op.Covers = min(horizon, op.Begin), nil
+		var ok bool
+		if op.Covers, ok = k.rename(op.Covers, func(v string) []*history.Op { return calledBefore(k.writes[v], op.Begin) }); !ok {
+			horizon = min(horizon, op.Begin)
 		}
-	}
-	for _, op := range ops {
-		switch {
-		case op.Failed():
+		switch _, answered := op.Seen(); {
+		case op.Failed() && !answered:
 			op.Kind = leftOut
-		case op.Write():
+		case op.Write() && !answered:
 			if op.Kind == history.CAS {
-				op.Kind, op.Expect = history.Put, ""
+				k.rewriteCAS(op)
 			}
 			if op.OK() && k.claim != guarantee.MonotonicReads {
 				k.learn(op, op)
 			}
-		case op.End > horizon || !k.rewriteRead(op):
+		case !k.rewriteRead(op):
+			op.Kind = leftOut
+		}
+	}
+	for _, op := range ops {
+		if op.Kind == history.Get && op.End > horizon {
 			op.Kind = leftOut
 		}
 	}
@@ -112,22 +148,27 @@ func (k *key) learn(op, write *history.Op) {
 	}
 }
 
-// rewriteRead gives a read the new values of its writes. It returns false if one of these is uncertain.
-func (k *key) rewriteRead(read *history.Op) bool {
-	seen, _ := read.Seen()
-	read.Values = slices.Clone(seen)
-	for i, value := range seen {
-		switch sources := k.sources(read, value); len(sources) {
-		case 0: // the checker reports a value that nobody wrote
-		case 1:
-			if read.Values[i] = sources[0].Call.Value; k.claim != guarantee.ReadYourWrites {
-				k.learn(read, sources[0])
-			}
-		default:
-			return false
-		}
+// rewriteCAS gives a cas the new value that it expects, or makes it a put if that is uncertain.
+func (k *key) rewriteCAS(op *history.Op) {
+	writes := slices.DeleteFunc(slices.Clone(calledBefore(k.writes[op.Expect], record.EffectEnd(op))), func(w *history.Op) bool { return w == op })
+	if expect, ok := k.rename([]string{op.Expect}, func(string) []*history.Op { return writes }); ok {
+		op.Expect = expect[0]
+	} else {
+		op.Kind, op.Expect = history.Put, ""
 	}
-	return true
+}
+
+// rewriteRead gives a read the new values of its writes. It returns false if one of these is uncertain.
+func (k *key) rewriteRead(read *history.Op) (ok bool) {
+	read.Values, _ = read.Seen()
+	read.Values, ok = k.rename(read.Values, func(value string) []*history.Op {
+		sources := k.sources(read, value)
+		if len(sources) == 1 && k.claim != guarantee.ReadYourWrites {
+			k.learn(read, sources[0])
+		}
+		return sources
+	})
+	return ok
 }
 
 // sources returns the writes that a read can have returned. If all of them are older than a write that its session
@@ -144,7 +185,7 @@ func (k *key) sources(read *history.Op, value string) []*history.Op {
 	}
 	must := k.known[read.Session]
 	ordered := read.Conflict != "siblings" && (k.claim == guarantee.Causal || levels[k.claim] != 0)
-	if len(writes) < 2 || !ordered || must.write == nil || must.since > read.Begin {
+	if k.searched || len(writes) < 2 || !ordered || must.write == nil || must.since > read.Begin {
 		return writes
 	}
 	for _, w := range slices.Backward(writes) {

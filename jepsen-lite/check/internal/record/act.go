@@ -2,6 +2,7 @@ package record
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
@@ -95,7 +96,7 @@ func (a *Act) Step(s Register) (next Register, ok bool) {
 		return s, false
 	case !a.Writes:
 		return s, true
-	case a.OpenCAS() && !match:
+	case a.OpenCAS() && !match, a.Spares(s.Value):
 		return s, true
 	case a.Deletes:
 		return Register{}, true
@@ -118,6 +119,14 @@ func (a *Act) add(s Register) (next Register, ok bool) {
 
 // OpenCAS reports whether the act is a cas without outcome.
 func (a *Act) OpenCAS() bool { return !a.Sure && a.Op.Kind == history.CAS }
+
+// HasContext reports whether the act is a delete that removes only the values in its context.
+func (a *Act) HasContext() bool { return a.Deletes && a.Op.Covers != nil }
+
+// Spares reports whether the act is a delete whose context does not cover the value.
+func (a *Act) Spares(value string) bool {
+	return a.HasContext() && !slices.Contains(a.Op.Covers, value)
+}
 
 // Sum returns the value of a counter after an incr.
 func Sum(was, delta int64) string { return strconv.FormatInt(was+delta, 10) }

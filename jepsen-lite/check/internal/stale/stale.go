@@ -74,10 +74,10 @@ func (x *Index) add(w *record.Act) {
 	}
 	x.sources[left] = append(earlier, source{w, last})
 	// On ap, a delete removes only the values that it has seen, so a read of another value is not stale.
-	if w.Sure && (!w.Deletes || w.Op.Mode == "cp") {
+	if w.Sure && (!w.Deletes || w.Op.Mode == "cp" && !w.HasContext()) {
 		x.byCall.writes = append(x.byCall.writes, w)
 	}
-	if w.Sure && !w.Deletes && w.Rev > 0 && w.Op.Mode == "cp" {
+	if w.Sure && w.Rev > 0 && w.Op.Mode == "cp" {
 		x.byRevision.writes = append(x.byRevision.writes, w)
 	}
 }
@@ -132,7 +132,12 @@ func (x *Index) Missed(read *record.Act) *record.Act {
 	if !known {
 		return nil
 	}
-	return x.byCall.before(read, func(w *record.Act) bool { return w.Call > s.End() })
+	end := s.End()
+	if read.Op.Mode == "ap" { // a delete may have removed the newer write, and spared the value that was read
+		deletes, _ := x.SourcesOf(&record.Act{Op: read.Op, Return: read.Return, Absent: true})
+		end = max(end, deletes.End())
+	}
+	return x.byCall.before(read, func(w *record.Act) bool { return w.Call > end })
 }
 
 // MissedByRevision is like Missed, but trusts the revisions of cp to order the writes.
