@@ -47,7 +47,9 @@ func (cs *Commands) judged(rep check.Report) error {
 func (cs *Commands) verdictTable(rep check.Report) {
 	width, caveats := len(check.Unknown), ""
 	for _, r := range rep.Checkers {
-		width = max(width, len(r.Verdict.Label()))
+		if width = max(width, len(r.Verdict.Label())); r.NotSeen() {
+			width = max(width, len("not seen"))
+		}
 	}
 	for _, r := range rep.Checkers {
 		if len(rep.Checkers) == 1 && r.Verdict == check.Invalid {
