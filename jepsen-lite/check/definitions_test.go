@@ -78,6 +78,10 @@ func (s *sample) fitsSingleCopy(claim string, rest opSet, state [2]string) bool 
 		for j := range rest.all() {
 			first := s.ops[j].precedes(op) && (claim == "linearizable" || s.ops[j].session == op.session)
 			fits = fits && !first && !(claim == "sequential" && 0 < s.position(j) && s.position(j) < s.position(i))
+			for k := range s.ops { // a revision names one state, so no write comes between two operations that have it
+				placed := !rest.has(k) && (s.ops[k].writes() || s.judges(claim, &s.ops[k]))
+				fits = fits && !(claim == "sequential" && op.writes() && placed && s.position(j) == s.position(k)|1)
+			}
 		}
 		if op.writes() && op.kind != "delete" {
 			next[op.key] = op.value

@@ -35,7 +35,7 @@ func New(r *record.Record) *Checker {
 		evidence:    byStore,
 	}
 	ck.causal = sync.OnceValue(func() verdict.Result {
-		return ck.checkCausalOrder(record.AtLeastCausal, false, func(t *trial) *verdict.Violation { return t.cc(record.AtLeastCausal) })
+		return ck.checkCausalOrder(record.AtLeastCausal, claim{trials: 2, judge: func(t *trial) *verdict.Violation { return t.cc(record.AtLeastCausal) }})
 	})
 	return ck
 }
@@ -60,9 +60,9 @@ func ordersOfKeys(r *record.Record, small bool) (orders []*order) {
 func (ck *Checker) Causal() verdict.Result { return ck.causal() }
 
 // checkCausalOrder applies a check to the causal order of the history.
-func (ck *Checker) checkCausalOrder(judged func(*history.Op) bool, shared bool, judge func(*trial) *verdict.Violation) verdict.Result {
+func (ck *Checker) checkCausalOrder(judged func(*history.Op) bool, c claim) verdict.Result {
 	o, err := ck.causalOrder()
-	return ck.orderResult(o, err, judged, claim{judge, ck.evidence, shared})
+	return ck.orderResult(o, err, judged, c)
 }
 
 // acyclicOrder returns the causal order. If it has a cycle, it returns an error, since the checker
@@ -80,6 +80,7 @@ func (ck *Checker) orderResult(o *order, err error, judged func(*history.Op) boo
 		return verdict.Result{Verdict: verdict.Unknown, Sentence: err.Error()}
 	}
 	c := o.compared(judged)
+	cl.evidence = ck.evidence
 	if v := o.check(cl); v != nil {
 		return v.Result("causal order").With(c)
 	}

@@ -21,12 +21,8 @@ import (
 // their stamps. A put that may have been deleted gives no relation.
 func (ck *Checker) Convergence() verdict.Result {
 	judged := func(op *history.Op) bool { return record.AtLeastCausal(op) && ck.r.LWW[op.Keyspace] }
-	return ck.checkCausalOrder(judged, true, func(t *trial) *verdict.Violation {
-		if v := t.cc(judged); v != nil {
-			return v
-		}
-		return t.arbitrationCycle()
-	})
+	judge := func(t *trial) *verdict.Violation { return cmp.Or(t.cc(judged), t.arbitrationCycle()) }
+	return ck.checkCausalOrder(judged, claim{judge: judge, shared: true})
 }
 
 // arbitrationCycle looks for a cycle of causes, across all keys, and of the relations between puts.

@@ -54,7 +54,7 @@ func (ck *Checker) checkGuarantee(g sessionGuarantee) verdict.Result {
 	if !ck.r.Any(weaker) && ck.Causal().Verdict == verdict.Pass {
 		judge = func(*trial) *verdict.Violation { return nil } // causal implies the guarantee
 	}
-	return ck.orderResult(o, err, g.judged, claim{judge: judge, evidence: ck.evidence})
+	return ck.orderResult(o, err, g.judged, claim{judge: judge})
 }
 
 // lastWrites limits the writes with which a read is compared in a large order, if it lacks none of its causes.
@@ -132,7 +132,7 @@ func (g sessionGuarantee) findMissing(t *trial) *verdict.Violation {
 			cursors[s] = cmp.Or(cursors[s], &cursor{})
 			moments = p.sessionsRead(cursors[s], n.op)
 		}
-		if t.small || t.findCause(r, t.order.lacks) >= 0 {
+		if t.small || (g.others || len(p.owed[sessionKey{n.keyOps, s}]) > most) && t.findCause(r, t.order.lacks) >= 0 {
 			most = math.MaxInt
 		}
 		for _, m := range moments {
@@ -143,8 +143,10 @@ func (g sessionGuarantee) findMissing(t *trial) *verdict.Violation {
 				}
 			}
 		}
-		if v := t.reappeared(r, p.hadRead); v != nil && g.reads && !g.others {
-			return v
+		if g.reads && !g.others {
+			if v := t.reappeared(r, p.hadRead); v != nil {
+				return v
+			}
 		}
 	}
 	return nil

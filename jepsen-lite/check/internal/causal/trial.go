@@ -20,6 +20,7 @@ type claim struct {
 	judge    func(*trial) *verdict.Violation // calls trial.lacks for each read and each write that it must show
 	evidence evidence
 	shared   bool // all sessions must agree on the order of a key's writes
+	trials   int  // in a large order, if more than one
 }
 
 // debt is a write w that the read r must show.
@@ -47,7 +48,7 @@ func (t *trial) lacks(w, r int) bool {
 		return d == *t.blamed
 	}
 	excuses, shown := t.excuses(w, r)
-	if shown || t.mayBeForgotten(w, r) {
+	if shown || len(excuses) > 1 && !t.small || t.mayBeForgotten(w, r) {
 		return false
 	}
 	choice, assumed := t.assumed[d]
@@ -73,9 +74,9 @@ func (t *trial) lacks(w, r int) bool {
 }
 
 // check returns a violation if no choice of excuses satisfies a claim. A read that is excused by a delete has seen
-// that delete, so each choice gives a new causal order. In a large history, check assumes only the forced choices, once.
+// that delete, so each choice gives a new causal order. In a large history, check assumes only forced choices.
 func (o *order) check(c claim) *verdict.Violation {
-	left := 2
+	left := c.trials
 	if o.small {
 		left = maxTrials
 	}

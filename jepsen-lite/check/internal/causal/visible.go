@@ -100,7 +100,7 @@ func (o *order) excuses(w, r int) (excuses []int, shown bool) {
 	case write.delete && !(cp && found):
 		return nil, true
 	case n.siblings:
-		return o.coveringDeletes(w, n)
+		return o.coveringDeletes(w, r)
 	case found && (n.readFrom < 0 || o.before(w, n.readFrom)), o.supersededByExpired(w, r):
 		return nil, true
 	case found:
@@ -123,9 +123,9 @@ func (o *order) excuses(w, r int) (excuses []int, shown bool) {
 }
 
 // coveringDeletes is excuses on siblings, where a write replaces only what its context covered. It follows the
-// contexts from w to the values that the read returned, and to deletes.
-func (o *order) coveringDeletes(w int, read *node) (deletes []int, shown bool) {
-	visited := map[int]bool{}
+// contexts from w to the values that the read returned, and to deletes. In a large order it stops at a known one.
+func (o *order) coveringDeletes(w, r int) (deletes []int, shown bool) {
+	read, visited := &o.nodes[r], map[int]bool{}
 	for stack := []int{w}; len(stack) > 0 && (o.small || len(deletes) < 2); {
 		w, stack = stack[len(stack)-1], stack[:len(stack)-1]
 		if slices.Contains(read.sources, w) {
@@ -137,7 +137,7 @@ func (o *order) coveringDeletes(w int, read *node) (deletes []int, shown bool) {
 			i := o.indexOf(c)
 			switch {
 			case c.Begin > o.r.Until(read.op) || more:
-			case i < 0 && c.Kind == history.Delete, o.expiry.mayHaveExpired(c, read.op):
+			case c.Kind == history.Delete && (i < 0 || !o.small && o.before(i, r)), o.expiry.mayHaveExpired(c, read.op):
 				return nil, true
 			case i < 0 || visited[i] || o.small && o.replacesResult(i, read):
 			case c.Kind == history.Delete:
