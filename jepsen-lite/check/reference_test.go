@@ -40,9 +40,6 @@ func (s *sample) results(t *testing.T) map[string]Result {
 	results := map[string]Result{}
 	for _, res := range Run(checktest.Script(t, s.mode, s.String()), o).Checkers {
 		hasReads := s.where(func(op *sampleOp) bool { return op.kind == "get" && s.judges(res.Name, op) }) != 0
-		if strings.HasPrefix(res.Sentence, nothingCompared) {
-			res.Verdict = Pass
-		}
 		if hasReads && !AlwaysRuns(res.Name) {
 			results[res.Name] = res
 		}
@@ -54,6 +51,9 @@ func (s *sample) results(t *testing.T) map[string]Result {
 func (s *sample) implied(claim string) []string {
 	// A single copy keeps no siblings. It is checked by the values, and other checkers compare revisions and dumps.
 	byValues := s.mode != "siblings" && !s.revisions && !s.dots && !s.dumps
+	for _, op := range s.ops { // only the other checkers learn from a context that a pending write has happened
+		byValues = byValues && op.covers&^s.where(func(w *sampleOp) bool { return w.precedes(&op) }) == 0
+	}
 	allCausal := !s.eventual && s.where(func(op *sampleOp) bool { return op.reads && !s.judges("causal", op) }) == 0
 	hasDeletes := s.where(func(op *sampleOp) bool { return op.kind == "delete" }) != 0 // causal compares their times
 	switch {
