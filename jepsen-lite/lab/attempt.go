@@ -83,10 +83,10 @@ func (r *run) attempt(ctx context.Context, a *Activity) (result Result) {
 
 // pauses returns how long to wait before and after an activity.
 func (r *run) pauses(a *Activity) (before, after time.Duration, err error) {
-	if before, err = parsePause(numeric(r.valuesFor(a.secrets).fill(a.before))); err != nil {
+	if before, err = parsePause(unquoted(r.valuesFor(a.secrets).fill(a.before))); err != nil {
 		return 0, 0, err
 	}
-	after, err = parsePause(numeric(r.valuesFor(a.secrets).fill(a.after)))
+	after, err = parsePause(unquoted(r.valuesFor(a.secrets).fill(a.after)))
 	return before, after, err
 }
 

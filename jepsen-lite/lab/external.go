@@ -247,7 +247,7 @@ func withTimeout(ctx context.Context, timeout any) (context.Context, context.Can
 	}
 	if timeout != nil {
 		var err error
-		if d, err = parseTime(numeric(timeout)); err != nil || d <= 0 || d > maxWait {
+		if d, err = parseTime(unquoted(timeout)); err != nil || d <= 0 || d > maxWait {
 			return nil, nil, fmt.Errorf("timeout must be above 0 and at most %v, not %v", maxWait, timeout)
 		}
 	}

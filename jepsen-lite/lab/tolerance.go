@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -73,9 +74,9 @@ func compile(document any) (matcher, error) {
 			return matchesList(want, answer)
 		}, nil
 	case float64:
-		return func(answer any) bool { return reflect.DeepEqual(statusOf(answer), any(want)) }, nil
+		return func(answer any) bool { return same(want, statusOf(answer)) }, nil
 	default:
-		return func(answer any) bool { return reflect.DeepEqual(answer, want) }, nil
+		return func(answer any) bool { return same(want, answer) }, nil
 	}
 }
 
@@ -104,23 +105,29 @@ func statusOf(answer any) any {
 // in any order. Otherwise two numbers are a range, and other lists are alternatives.
 func matchesList(want []any, answer any) bool {
 	if list, ok := answer.([]any); ok {
-		return slices.Equal(sorted(list), sorted(want))
+		return slices.EqualFunc(sorted(want), sorted(list), same)
 	}
 	if least, most, ok := bounds(want); ok {
-		n, is := answer.(float64)
+		n, is := unquoted(answer).(float64)
 		return is && least <= n && n <= most
 	}
-	return slices.ContainsFunc(want, func(w any) bool { return reflect.DeepEqual(w, answer) })
+	return slices.ContainsFunc(want, func(w any) bool { return same(w, answer) })
 }
 
-func sorted(list []any) []string {
-	out := make([]string, len(list))
-	for i, v := range list {
-		b, _ := json.Marshal(v) // v was decoded from JSON
-		out[i] = string(b)
+// same reports whether two values are equal. The store returns all values as text, so a number or a boolean also
+// equals a text that spells it. Two texts must be identical.
+func same(a, b any) bool {
+	if fields, ok := a.(map[string]any); ok {
+		others, ok := b.(map[string]any)
+		return ok && maps.EqualFunc(fields, others, same)
 	}
-	slices.Sort(out)
-	return out
+	return reflect.DeepEqual(a, b) || reflect.DeepEqual(unquoted(a), b) || reflect.DeepEqual(a, unquoted(b))
+}
+
+// sorted returns a list in an order that does not depend on whether its numbers are texts.
+func sorted(list []any) []any {
+	key := func(v any) string { return fmt.Sprintln(unquoted(v), v) }
+	return slices.SortedFunc(slices.Values(list), func(a, b any) int { return strings.Compare(key(a), key(b)) })
 }
 
 func bounds(list []any) (least, most float64, ok bool) {
@@ -198,17 +205,19 @@ func compileTyped(want map[string]any) (matcher, error) {
 		if _, _, ok := bounds(list); !ok {
 			return nil, fmt.Errorf("a range needs two numbers, such as range: [0, 1.5]")
 		}
-		return func(answer any) bool { return matchesList(list, numeric(answer)) }, nil
+		return func(answer any) bool { return matchesList(list, answer) }, nil
 	}
 	return nil, fmt.Errorf("unknown type %v", want["type"])
 }
 
-// numeric converts a text that contains a number to this number. Other values are returned
-// unchanged.
-func numeric(v any) any {
-	var f float64
-	if s, ok := v.(string); ok && json.Unmarshal([]byte(strings.TrimSpace(s)), &f) == nil {
-		return f
+// unquoted returns the number or boolean that a text spells. Other values are returned unchanged.
+func unquoted(v any) any {
+	var inner any
+	if s, ok := v.(string); ok && json.Unmarshal([]byte(s), &inner) == nil {
+		switch inner.(type) {
+		case float64, bool:
+			return inner
+		}
 	}
 	return v
 }
@@ -243,7 +252,7 @@ func selecting(path string, want map[string]any) (matcher, error) {
 		found := append([]any{}, p.Select(answer)...)
 		switch {
 		case expects:
-			return reflect.DeepEqual(any(found), expect)
+			return slices.EqualFunc(expect.([]any), found, same)
 		case want["count"] != nil:
 			return reflect.DeepEqual(want["count"], float64(len(found)))
 		}
