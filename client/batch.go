@@ -61,7 +61,7 @@ func (k *Keyspace) GetMulti(ctx context.Context, keys []string, opts ...Option) 
 	}
 	ctx, cancel := k.c.bounded(ctx, o.timeout)
 	defer cancel()
-	seen, end := k.beginBatch(o.session)
+	seen, end := k.beginBatch(ctx, o.session)
 	defer end()
 	got := make([]Got, len(keys))
 	var bytes atomic.Int64
@@ -107,7 +107,7 @@ func (k *Keyspace) Batch(ctx context.Context, commands []store.Command, opts ...
 	}
 	ctx, cancel := k.c.bounded(ctx, o.timeout)
 	defer cancel()
-	seen, end := k.beginBatch(o.session)
+	seen, end := k.beginBatch(ctx, o.session)
 	defer end()
 	done := make([]Done, len(commands))
 	err = k.spread(ctx, len(commands), o.session, func(i int) string { return commands[i].Key }, func(i int) {

@@ -139,7 +139,7 @@ func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (
 	}
 	var recordResult func(store.Result, error)
 	if k.recorder != nil {
-		recordResult = k.recordWrite(o.session, c, fence != nil)
+		recordResult = k.recordWrite(ctx, o.session, c, fence != nil)
 	}
 	if k.c.dispatch.findsGroups() && hasKey(sent) && sent.Prefix == "" && o.write.lease == nil && o.write.read == 0 && protocol.KeyspaceIDOf(ctx, k.name) == 0 {
 		result, err = k.writeGroup(timed, shard.Keyspace{Name: k.name}, store.GroupID{}, sent, o.session)

@@ -14,17 +14,17 @@ type recordedSession struct{ *Session }
 func (s recordedSession) Imports() int { return int(s.imports.Load()) }
 
 // record begins the record of a call in a session. In a batch it returns the record of the batch.
-func (k *Keyspace) record(s *Session) (_ *recording.Call, end func()) {
+func (k *Keyspace) record(ctx context.Context, s *Session) (_ *recording.Call, end func()) {
 	if s.batch != nil || k.recorder == nil {
 		return s.batch, func() {}
 	}
-	return k.recorder.Begin(k.name, recordedSession{s})
+	return k.recorder.Begin(ctx, k.name, recordedSession{s})
 }
 
 // beginBatch returns the session from which the calls of a batch branch off. They do not see each other, so they are
 // recorded as one call.
-func (k *Keyspace) beginBatch(s *Session) (seen *Session, end func()) {
-	call, end := k.record(s)
+func (k *Keyspace) beginBatch(ctx context.Context, s *Session) (seen *Session, end func()) {
+	call, end := k.record(ctx, s)
 	seen = s.branch()
 	seen.batch = call
 	return seen, end
@@ -33,7 +33,7 @@ func (k *Keyspace) beginBatch(s *Session) (seen *Session, end func()) {
 // readRecorded is readGroup for a handle with a recorder. On ap it asks for the dots, which identify the writes
 // even if values repeat.
 func (k *Keyspace) readRecorded(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.Query, s *Session) (store.Page, error) {
-	call, end := k.record(s)
+	call, end := k.record(ctx, s)
 	defer end()
 	withDots := q
 	withDots.Siblings = q.Siblings || ks.Mode != store.CP && !q.Count && !q.Leases
@@ -49,8 +49,8 @@ func (k *Keyspace) readRecorded(ctx context.Context, ks shard.Keyspace, group st
 }
 
 // recordWrite records a command, and returns the function that records its result.
-func (k *Keyspace) recordWrite(s *Session, c store.Command, fenced bool) func(store.Result, error) {
-	call, end := k.record(s)
+func (k *Keyspace) recordWrite(ctx context.Context, s *Session, c store.Command, fenced bool) func(store.Result, error) {
+	call, end := k.record(ctx, s)
 	done := call.Write(c, fenced)
 	return func(r store.Result, err error) {
 		done(r, err)

@@ -1,6 +1,8 @@
 package clienttest
 
 import (
+	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -10,6 +12,16 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
+
+// WithEndUser returns a context whose calls are made on behalf of the named person. Check treats all calls of that
+// person as one session, instead of the sessions that the application has used. So it detects an application that
+// loses a session between two requests. The name is never sent, and has nothing to do with authentication.
+//
+// The context must reach the client's calls: pass it to a handler with httptest.NewRequestWithContext, or set it in a
+// middleware of the test server. An empty name stands for no end user.
+func WithEndUser(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, recording.EndUserKey{}, name)
+}
 
 // Check fails the test unless a claim holds for the calls so far, whatever their consistency levels were. It
 // considers only the named keyspaces, or all if there are no names. It needs Config.Record and a running node.
@@ -21,6 +33,8 @@ import (
 // a transaction or a scan change together. Values may repeat: a read of an outdated "open" is stale even if the key is
 // "open" again. Locks and elections, which have no level, are not recorded.
 //
+// A claim is about single calls. A race between a Get and a Put violates none, so also assert your own invariants.
+//
 // Check also fails the test, with the reason, if it cannot judge some read: see [Cluster.Violation].
 func (c *Cluster) Check(claim string, keyspaces ...string) {
 	c.t.Helper()
@@ -30,12 +44,14 @@ func (c *Cluster) Check(claim string, keyspaces ...string) {
 }
 
 // Violation is like Check for a test that expects an anomaly. It returns the explanation of one, or "" if the claim
-// holds. If it finds none, it fails the test when no read has found a value, or when it could not judge one of these:
+// holds. If it finds none, it fails the test when no read could have violated the claim, or when it could not
+// judge one of these:
 //
 //   - Watch, Mirror, Count, Leases, an ap counter, or a fallback of Prefer that is not a level
 //   - a read of a key after DeletePrefix, Restore, SetTTL or RemoveTTL, or after it may have expired
 //   - a value that no recorded call has written
-//   - for claims about sessions, a session token that was continued twice, or joined with that of another session
+//   - for claims about sessions, a session token that was continued twice, or joined with that of another session,
+//     unless the call has an end user (see [WithEndUser])
 func (c *Cluster) Violation(claim string, keyspaces ...string) string {
 	c.t.Helper()
 	parsed, err := guarantee.Parse(claim)
@@ -52,6 +68,11 @@ func (c *Cluster) Violation(claim string, keyspaces ...string) string {
 		// The numbers of operations refer to a history that the test never sees.
 		hasNumbers := func(line string) bool { return strings.HasPrefix(line, "Operation") }
 		lines := result.Explanation.Lines
+		for _, op := range record.History.Ops {
+			if name := record.EndUsers[op.Process]; name != "" && op.ID == result.Explanation.Wrong {
+				lines = append(lines, fmt.Sprintf("Client %d is the end user %q.", op.Process, name))
+			}
+		}
 		return strings.Join(append(lines[:1], slices.DeleteFunc(lines[1:], hasNumbers)...), "\n")
 	case reason != "":
 	case record.Forked && !aboutTime && parsed != guarantee.Linearizable:

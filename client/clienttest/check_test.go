@@ -112,10 +112,11 @@ func TestGuaranteedClaimsHoldForEveryKindOfCall(t *testing.T) {
 		}
 		sessions := map[string]*client.Session{"n1": {}, "n2": {}, "n3": {}}
 		c.RunWithFaults(10*time.Second, func(node string, app *client.Client) {
+			ctx := clienttest.WithEndUser(t.Context(), map[string]string{"n1": "ada"}[node])
 			for _, spec := range checkedKeyspaces {
 				k := app.Keyspace(spec.Name).With(client.In(sessions[node]), client.WithTimeout(300*time.Millisecond))
 				key, value := fmt.Sprint("k", rand.N(2)), fmt.Append(nil, rand.N(2))
-				calls := slices.Concat(writesOf(t.Context(), k, key, value), readsOf(t.Context(), k, key))
+				calls := slices.Concat(writesOf(ctx, k, key, value), readsOf(ctx, k, key))
 				_ = calls[rand.N(len(calls))]() // it may fail
 			}
 		})
@@ -211,6 +212,7 @@ func TestCheckFollowsASessionThroughItsToken(t *testing.T) {
 		write := func(k *client.Keyspace) { must(t, errorOf(k.Put(t.Context(), "k", []byte("tea")))) }
 		read := func(k *client.Keyspace) { wantValue(t, k, "k", "tea") }
 		first := request("n1", "", write)
+		first = request("n1", first, read)
 		c.Settle()
 		c.Isolate("n2")
 		second := request("n1", first, write)
@@ -273,4 +275,58 @@ func TestSeedDeterminesTheFaults(t *testing.T) {
 	if first, again, other := faultsOf(1), faultsOf(1), faultsOf(2); first != again || first == other {
 		t.Errorf("seed 1:\n%sseed 1 again:\n%sseed 2:\n%s", first, again, other)
 	}
+}
+
+func TestEveryKindOfCallHasItsEndUser(t *testing.T) {
+	recorded(t, 1, func(t *testing.T, c *clienttest.Cluster, _ func(string, ...string) string) {
+		c.Create(checkedKeyspaces[0])
+		c.SetLog(recording.New()) // without the reads of Create
+		ctx, k := clienttest.WithEndUser(t.Context(), "ada"), c.At("n1").Keyspace("cp")
+		for _, call := range slices.Concat(writesOf(ctx, k, "k", []byte("1")), readsOf(ctx, k, "k")) {
+			must(t, call())
+		}
+		must(t, c.Log().Inspect(func(log *recording.Contents) error {
+			if i := slices.IndexFunc(log.Calls, func(c *recording.Call) bool { return c.EndUser != "ada" }); i >= 0 {
+				return fmt.Errorf("call %d has no end user", i)
+			}
+			return nil
+		}))
+	})
+}
+
+func TestRunDrawsEveryFaultAndCancelsItsSteps(t *testing.T) {
+	linktest.Large(t)
+	clienttest.Bubble(t, func(t *testing.T) {
+		c := clienttest.Start(t, clienttest.Config{Record: true, Seed: 281})
+		c.RunWithFaultsContext(30*time.Second, func(ctx context.Context, _ string, _ *client.Client) { <-ctx.Done() })
+		must(t, c.Log().Inspect(func(log *recording.Contents) error {
+			for _, name := range []string{"partition", "kill", "delay", "narrow", "uplink", "mtu", "firewall", "slow-disk"} {
+				if !slices.ContainsFunc(log.Faults, func(f recording.Fault) bool { return f.Name == name && f.End.Seq != 0 }) {
+					t.Errorf("no fault %s has begun and ended", name)
+				}
+			}
+			return nil
+		}))
+	})
+}
+
+func TestSlowFaultsDelayAWriteUntilHeal(t *testing.T) {
+	clienttest.Bubble(t, func(t *testing.T) {
+		const delay = 300 * time.Millisecond
+		c := clienttest.Start(t, clienttest.Config{Nodes: 2})
+		k := c.Create(clienttest.Keyspace{Name: "photos", Mode: store.AP, W: store.WAll})
+		put := func() time.Duration {
+			began := time.Now()
+			must(t, errorOf(k.Put(t.Context(), "k", make([]byte, 50_000), client.WithTimeout(10*time.Second))))
+			return time.Since(began)
+		}
+		for name, inject := range map[string]func(){"Narrow": func() { c.Narrow("*", 100_000) }, "SlowDisk": func() { c.SlowDisk("n2", delay) }} {
+			inject()
+			during := put()
+			c.Heal()
+			if after := put(); during < delay || after >= delay {
+				t.Errorf("%s: a put took %v, and %v after Heal", name, during, after)
+			}
+		}
+	})
 }

@@ -103,15 +103,12 @@ func Start(t TB, cfg Config) *Cluster {
 		c.log = recording.New()
 	}
 	t.Cleanup(c.close)
+	t.Cleanup(c.Heal) // a node that stops transfers its leaderships, and needs the others for that
 	c.client = c.At("")
 	return c
 }
 
 func (c *Cluster) close() {
-	// A node that stops transfers its leaderships, and needs the others for that.
-	if err := c.nodes.SetFaults(c.t.Context(), nil); err != nil {
-		c.t.Errorf("clienttest: %v", err)
-	}
 	if err := c.nodes.Close(); err != nil {
 		c.t.Errorf("clienttest: a node exited with an error: %v", err)
 	}

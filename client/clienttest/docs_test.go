@@ -8,7 +8,7 @@ import (
 
 // The pages show code that is here, and runs.
 func TestTutorialsShowTestedCode(t *testing.T) {
-	for name, files := range map[string][]string{"go-client.md": {"first_test.go", "guide_test.go", "tutorial_test.go"}, "testing.md": {"../../jepsen-lite/check/tutorial_test.go"}} {
+	for name, files := range map[string][]string{"go-client.md": {"first_test.go", "guide_test.go", "appbugs_test.go", "tutorial_test.go"}, "testing.md": {"../../jepsen-lite/check/tutorial_test.go"}} {
 		page, err := os.ReadFile("../../docs/" + name)
 		if err != nil {
 			t.Fatal(err)

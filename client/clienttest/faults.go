@@ -15,6 +15,11 @@ const (
 	faultPartition = "partition"
 	faultDelay     = "delay"
 	faultKill      = "kill"
+	faultNarrow    = "narrow"
+	faultUplink    = "uplink"
+	faultMTU       = "mtu"
+	faultFirewall  = "firewall"
+	faultSlowDisk  = "slow-disk"
 )
 
 // Cut separates nodes: in Cut("n1|n2,n3") the two sides cannot reach each other. Every node must be
@@ -44,22 +49,52 @@ func (c *Cluster) Isolate(node string) {
 // and "*" all. Links to clients do not change.
 func (c *Cluster) Slow(links string, delay time.Duration) {
 	c.t.Helper()
+	c.degrade(faultDelay, links, fmt.Sprint(" by ", delay), link.Rule{Delay: delay})
+}
+
+// Narrow limits the bandwidth of each connection on links, which are named as for Slow.
+func (c *Cluster) Narrow(links string, bytesPerSecond int64) {
+	c.t.Helper()
+	if bytesPerSecond <= 0 {
+		c.t.Fatalf("clienttest: the bandwidth is %d bytes per second; it must be positive", bytesPerSecond)
+	}
+	c.degrade(faultNarrow, links, fmt.Sprint(" to ", bytesPerSecond, " B/s"), link.Rule{Bandwidth: bytesPerSecond})
+}
+
+// degrade applies a rule to links, and records the fault.
+func (c *Cluster) degrade(fault, links, detail string, rule link.Rule) {
+	c.t.Helper()
 	pairs, err := link.ParseLinks(links, c.Nodes())
 	c.must(err)
 	for _, p := range pairs {
-		c.slow = append(c.slow, link.Rule{From: p.From, To: p.To, Delay: delay})
+		rule.From, rule.To = p.From, p.To
+		c.slow = append(c.slow, rule)
 	}
-	c.log.BeginFault(faultDelay, fmt.Sprint(links, " by ", delay))
+	c.log.BeginFault(fault, links+detail)
 	c.setRules()
 }
 
-// Heal removes all cuts and delays. The cluster then needs a moment: see Settle. Stopped nodes stay
-// stopped.
+// SlowDisk adds a delay to each sync of a running node's log.
+func (c *Cluster) SlowDisk(node string, delay time.Duration) {
+	c.t.Helper()
+	if delay <= 0 {
+		c.t.Fatalf("clienttest: the disk delay is %v; it must be positive", delay)
+	}
+	c.must(c.nodes.SlowDisk(c.t.Context(), node, delay))
+	c.log.BeginFault(faultSlowDisk, fmt.Sprint(node, " by ", delay))
+}
+
+// Heal removes all network and disk faults. The cluster then needs a moment: see Settle. Stopped nodes
+// stay stopped.
 func (c *Cluster) Heal() {
 	c.t.Helper()
 	c.cuts, c.slow = nil, nil
-	c.log.EndFaults(faultPartition, "")
-	c.log.EndFaults(faultDelay, "")
+	for _, fault := range []string{faultPartition, faultDelay, faultNarrow, faultUplink, faultMTU, faultFirewall, faultSlowDisk} {
+		c.log.EndFaults(fault, "")
+	}
+	for _, node := range c.Nodes() {
+		c.must(c.nodes.SlowDisk(c.t.Context(), node, 0))
+	}
 	c.setRules()
 }
 

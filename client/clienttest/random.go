@@ -2,11 +2,13 @@ package clienttest
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
@@ -20,10 +22,18 @@ const (
 // calls step with each of them in a goroutine of its own, again and again with a pause of 100 ms. Calls may fail, so
 // step should accept errors.
 //
-// Faults come one at a time and last 2 to 4 s: first a network partition, then partitions, crashes and slow links.
+// Faults come one at a time and last 2 to 4 s: first a network partition, then partitions, crashes, slow disks, and
+// links that are slow or narrow, stall at large packets, or lose their connections in a firewall.
 // Config.Seed determines them, but not the order of goroutines. All nodes must be running, and d must be at least a
-// second. When RunWithFaults returns, all steps have ended and the network is healed.
+// second. When RunWithFaults returns, all steps have ended and all faults are healed.
 func (c *Cluster) RunWithFaults(d time.Duration, step func(node string, app *client.Client)) {
+	c.t.Helper()
+	c.RunWithFaultsContext(d, func(_ context.Context, node string, app *client.Client) { step(node, app) })
+}
+
+// RunWithFaultsContext is like RunWithFaults, and gives each step a context that is canceled when the run ends. Use it
+// for steps that block, such as a worker that waits for a lock.
+func (c *Cluster) RunWithFaultsContext(d time.Duration, step func(ctx context.Context, node string, app *client.Client)) {
 	c.t.Helper()
 	if d < time.Second {
 		c.t.Fatalf("clienttest: %v is too short for a fault; run for at least a second", d)
@@ -36,7 +46,7 @@ func (c *Cluster) RunWithFaults(d time.Duration, step func(node string, app *cli
 		app := c.At(node)
 		clients.Go(func() {
 			for again := true; again; again = sleep.For(ctx, stepPause) == nil {
-				step(node, app)
+				step(ctx, node, app)
 			}
 		})
 	}
@@ -54,15 +64,37 @@ func (c *Cluster) randomFault(length time.Duration, first bool) {
 	c.t.Helper()
 	nodes := c.Nodes()
 	c.random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
-	switch kind := c.random.IntN(3); {
-	case len(nodes) > 1 && (first || kind == 0):
+	// Partitions and crashes reveal the most bugs, so together they are half of the faults.
+	faults := slices.Repeat([]string{faultKill, faultPartition}, 3)
+	faults = append(faults, faultSlowDisk, faultDelay, faultNarrow, faultUplink, faultMTU, faultFirewall)
+	switch {
+	case len(nodes) == 1 && first:
+		faults = []string{faultKill}
+	case len(nodes) == 1:
+		faults = []string{faultKill, faultSlowDisk}
+	case first:
+		faults = []string{faultPartition}
+	}
+	pair, rate := nodes[0]+"<->"+nodes[len(nodes)-1], 1000*(32+c.random.Int64N(218))
+	switch fault := faults[c.random.IntN(len(faults))]; fault {
+	case faultPartition:
 		minority := 1 + c.random.IntN(len(nodes)/2)
 		c.Cut(strings.Join(nodes[:minority], ",") + "|" + strings.Join(nodes[minority:], ","))
-	case len(nodes) > 1 && kind == 1:
-		c.Slow(nodes[0]+"<->"+nodes[1], time.Duration(20+c.random.IntN(180))*time.Millisecond)
-	default:
+	case faultKill:
 		c.Kill(nodes[0])
 		defer c.Restart(nodes[0])
+	case faultSlowDisk:
+		c.SlowDisk(nodes[0], time.Duration(20+c.random.IntN(480))*time.Millisecond)
+	case faultDelay:
+		c.Slow(pair, time.Duration(20+c.random.IntN(180))*time.Millisecond)
+	case faultNarrow:
+		c.Narrow("*", rate)
+	case faultUplink:
+		c.degrade(fault, "*", "", link.Rule{Uplink: rate})
+	case faultMTU:
+		c.degrade(fault, pair, "", link.Rule{MTU: 1400})
+	case faultFirewall:
+		c.degrade(fault, "*", "", link.Rule{Forgotten: time.Now()})
 	}
 	time.Sleep(length)
 	c.Heal()

@@ -33,6 +33,7 @@ type Write struct {
 	Outcome  store.Outcome
 	Changes  []Change // that it has made or, if its outcome is unknown, may have made
 	Replaces string   // the context of the command
+	Blind    bool
 	Revision uint64
 	Context  string // of the result
 	Proof    store.Proof
@@ -116,7 +117,7 @@ func versionsOf(item store.Item) (versions []Version) {
 // Write records a command before it is sent. Its outcome is unknown until the caller calls done. The Conflict of a
 // fenced command does not count as a read, because it may be that of the fence.
 func (c *Call) Write(cmd store.Command, fenced bool) (done func(store.Result, error)) {
-	w := &Write{Outcome: store.Unclear, Replaces: string(cmd.Context)}
+	w := &Write{Outcome: store.Unclear, Replaces: string(cmd.Context), Blind: cmd.Blind}
 	steps := []store.Step{{Op: cmd.Op, Key: cmd.Key, Value: cmd.Value, Lease: cmd.Lease, TTL: cmd.TTL}}
 	switch cmd.Op {
 	case store.Transact:

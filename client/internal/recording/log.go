@@ -3,6 +3,7 @@
 package recording
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"time"
@@ -42,14 +43,18 @@ type Moment struct {
 // Call is one call of an application. A batch is one call with several reads or writes.
 type Call struct {
 	Keyspace   string
+	EndUser    string // empty unless the test has named one
 	Begin, End Moment
-	Session    int  // from 1
+	Session    int  // from 1; the same for all calls of an end user
 	Forked     bool // the session has a past that no single recorded session has
 	Reads      []*Read
 	Writes     []*Write
 
 	log *Log
 }
+
+// EndUserKey is the context key for the name of a call's end user.
+type EndUserKey struct{}
 
 // Fault is a fault, with the name and the detail that it has in a history.
 type Fault struct {
@@ -99,12 +104,16 @@ func TooLarge() error {
 }
 
 // Begin records the beginning of a call. The caller must call end once the session covers the response.
-func (l *Log) Begin(keyspace string, s Session) (c *Call, end func()) {
+func (l *Log) Begin(ctx context.Context, keyspace string, s Session) (c *Call, end func()) {
 	c = &Call{Keyspace: keyspace, log: l}
+	c.EndUser, _ = ctx.Value(EndUserKey{}).(string)
 	var chain *chain
 	l.update(func(now Moment) {
 		chain = l.sessions.enter(s)
 		c.Begin, c.Session, c.Forked = now, chain.id, chain.forked
+		if c.EndUser != "" {
+			c.Session, c.Forked = l.sessions.ofEndUser(c.EndUser), false
+		}
 		l.contents.Calls = append(l.contents.Calls, c)
 		l.size++
 	})

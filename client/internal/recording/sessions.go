@@ -25,9 +25,20 @@ type sessions struct {
 	count int
 	last  map[Session]*chain
 	idle  map[string][]*chain // by token
+	users map[string]int      // the session number of each end user
 }
 
-func newSessions() sessions { return sessions{last: map[Session]*chain{}, idle: map[string][]*chain{}} }
+func newSessions() sessions {
+	return sessions{last: map[Session]*chain{}, idle: map[string][]*chain{}, users: map[string]int{}}
+}
+
+// ofEndUser returns the session number for all calls of an end user.
+func (ss *sessions) ofEndUser(name string) int {
+	if ss.users[name] == 0 {
+		ss.users[name] = ss.newChain(false).id
+	}
+	return ss.users[name]
+}
 
 // enter returns the chain of a call that begins.
 func (ss *sessions) enter(s Session) *chain {

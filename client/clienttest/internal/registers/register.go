@@ -119,6 +119,9 @@ func (r *register) addRead(c *recording.Call, read *recording.Read) {
 	r.contexts[read.Context] = labels
 	op := r.op(history.Get, c, read.Proof, revision)
 	op.Found, op.Level = new(len(labels) > 0), op.Served
+	if c.EndUser != "" { // no level promises anything across the sessions of an end user
+		op.Level, op.Served = store.Eventual.String(), ""
+	}
 	if len(labels) > 1 && r.hasSiblings() {
 		op.Values = labels
 	} else if len(labels) > 0 {
@@ -170,6 +173,8 @@ func (r *register) ops() []history.Op {
 				r.keyspace.gap("it is unknown which values of %s/%.60q a write has replaced", r.keyspace.Name, r.key)
 				return nil
 			}
+		} else if w.Replaces != "" || w.Blind {
+			op.Covers = []string{} // the put need not replace the values at its replica
 		}
 		ops = append(ops, op)
 	}

@@ -20,9 +20,10 @@ import (
 
 // Result is a converted record.
 type Result struct {
-	History *history.History
-	Gap     string // why some read is missing from the history, or ""
-	Forked  bool   // the past of some session is incomplete
+	History  *history.History
+	Gap      string         // why some read is missing from the history, or ""
+	Forked   bool           // the past of some session is incomplete
+	EndUsers map[int]string // by process; empty for a session without one
 
 	size int // operations so far
 }
@@ -40,7 +41,7 @@ func Convert(log *recording.Contents, topology shard.Topology, names []string) (
 	if len(names) == 0 {
 		names = slices.Collect(maps.Keys(calls))
 	}
-	result := Result{History: new(history.History)}
+	result := Result{History: new(history.History), EndUsers: map[int]string{}}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		k := &keyspace{result: &result, topology: topology, keys: map[string]*key{}}
 		k.Keyspace, _ = topology.Keyspace(name)
@@ -98,6 +99,7 @@ func (k *keyspace) isOfPredecessor(c *recording.Call) bool {
 func (k *keyspace) convert(calls []*recording.Call, untracked []recording.Untracked) {
 	for _, c := range calls {
 		k.result.Forked = k.result.Forked || c.Forked
+		k.result.EndUsers[c.Session] = c.EndUser
 		k.addRegisters(c)
 	}
 	k.sorted = slices.Sorted(maps.Keys(k.keys))
