@@ -1,8 +1,7 @@
 // Package anomaly holds a history against a consistency model that may be stronger than the levels of
 // its operations, and explains a violation in a sentence for students.
 //
-// It rewrites a copy of the history as if each client had asked for the model, and passes the copy to the
-// checkers of package check. Only NoLostWrites has no checker there.
+// Package check decides all models but NoLostWrites.
 package anomaly
 
 import (
@@ -70,14 +69,17 @@ func CheckSince(h *history.History, clients map[int64]string, model Model, seq i
 	if model == NoLostWrites {
 		return findLostWrite(h, ops, seq), nil
 	}
-	j := newJudge(h, ops, model)
-	switch violated, err := j.violated(ops); {
+	for i := range ops {
+		ops[i] = asSeenByClient(ops[i])
+	}
+	p := &prover{model: model, faults: h.Faults}
+	switch violated, err := p.violated(ops); {
 	case err != nil:
 		return Finding{}, err
 	case !violated:
 		return satisfied(model, ops), nil
 	}
-	return explain(model, j.shrink(ops), ops), nil
+	return explain(model, p.shrink(ops), ops), nil
 }
 
 // FromAnswer returns the finding in the answer of a step of an experiment, and whether it has one.
@@ -126,7 +128,6 @@ func selectOps(h *history.History, clients map[int64]string, seq int64) ([]histo
 	if len(ops) > maxOps {
 		return nil, errorf(store.TooLarge, "%d operations are too many for a model; the limit is %d", len(ops), maxOps)
 	}
-	weakenDeletes(ops)
 	return ops, nil
 }
 
@@ -135,22 +136,15 @@ func supported(op history.Op) bool {
 		slices.Contains([]string{"", store.LWW.String(), store.Siblings.String()}, op.Conflict) && op.TTL == 0 && op.Call.Lease == 0
 }
 
-// weakenDeletes drops the outcome of each delete that has spared a value. A delete with a context removes
-// only the values in it, so it need not leave the key absent.
-func weakenDeletes(ops []history.Op) {
-	for i, d := range ops {
-		if d.Kind != history.Delete || d.Covers == nil || hasSiblings(d) {
-			continue
-		}
-		spared := func(r history.Op) bool {
-			return r.End > d.Begin && slices.ContainsFunc(ops, func(w history.Op) bool {
-				return w.Begin < d.End && returns(r, w) && !slices.Contains(d.Covers, w.Call.Value)
-			})
-		}
-		if slices.ContainsFunc(ops, func(r history.Op) bool { return isRead(r) && len(r.Values) > 0 && spared(r) }) {
-			ops[i] = withoutOutcome(d)
-		}
+// asSeenByClient returns the operation without its level and without evidence such as revisions. A violation then
+// follows from the values and times that students see.
+func asSeenByClient(op history.Op) history.Op {
+	seen := history.Answer{Outcome: op.Outcome, ServedBy: cmp.Or(op.ServedBy, op.Node)}
+	if isRead(op) {
+		op.Level, seen.Found, seen.Values = store.Eventual.String(), new(len(op.Values) > 0), op.Values
 	}
+	op.Answer = seen
+	return op
 }
 
 func withoutOutcome(w history.Op) history.Op {

@@ -100,6 +100,8 @@ func TestViolations(t *testing.T) {
 		{ReadYourWrites, "W n3 put lww/k a w=all; Ada n1 delete lww/k -; Ada n3 get lww/k a", "Ada had deleted the key, but then got “a”.", []int64{2, 3}},
 		{ReadYourWrites, "Bob n3 put siblings/k b covers=; Ada n1 put siblings/k a covers=; Ada n3 get siblings/k b", "Ada had written “a”, but then got “b”.", []int64{2, 3}},
 		{MonotonicReads, "W n1 put lww/k 0; W n1 put lww/k 1; Bob n1 get lww/k 1; Bob n3 get lww/k 0", "Bob had seen “1”, but then got “0”.", []int64{3, 4}},
+		{MonotonicReads, "V n1 put lww/k 1 unknown; W n3 put lww/k 2 unknown; Bob n1 get lww/k 1; Bob n3 get lww/k 2; Bob n1 get lww/k 1",
+			"These responses are inconsistent: Bob saw “1” and saw “2” and saw “1”.", []int64{3, 4, 5}},
 		{Causal, "Ada n1 put lww/q why; Bob n1 get lww/q why; Bob n2 put cp/r because; Eve n3 get cp/r because; Eve n3 get lww/q -",
 			"Ada wrote “why”; Bob saw “why” and wrote “because”; Eve saw “because”, but then got nothing for lww/q.", []int64{1, 2, 3, 4, 5}},
 		{NoLostWrites, "cut; Ada n1 put lww/k a; Bob n3 put lww/k b; heal; Bob n3 get lww/k b",
@@ -156,7 +158,7 @@ func TestNoViolation(t *testing.T) {
 func TestUndecidedIsAnError(t *testing.T) {
 	linktest.Large(t)
 	ambiguous := "W n1 put lww/k a open; W n1 put lww/k a open;" + strings.Repeat("Bob n1 get lww/k a;", 30) +
-		"Ada n1 put lww/j a; Ada n1 put lww/j a; Ada n1 put lww/j b; Ada n1 get lww/j a"
+		"Ada n1 put lww/z a; Ada n1 put lww/z a; Ada n1 put lww/z b; Ada n1 get lww/z a"
 	for _, c := range []struct {
 		model Model
 		lines string

@@ -74,7 +74,7 @@ func explain(model Model, proof, all []history.Op) Finding {
 
 func explainSingle(model Model, op history.Op) string {
 	switch {
-	case readsConflict(op) && (model == Linearizable || model == Sequential):
+	case len(slices.Compact(slices.Clone(op.Values))) > 1 && (model == Linearizable || model == Sequential):
 		return fmt.Sprintf("%s got %s, but a single copy holds only one value.", op.Session, result(op))
 	case isRead(op):
 		return fmt.Sprintf("%s got %s, which no order of the writes explains.", op.Session, result(op))

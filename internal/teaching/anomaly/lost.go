@@ -96,6 +96,8 @@ func maySeparate(f history.Window, a, b string) bool {
 	return !isClockFault(f) && (len(sides) == 1 || !slices.ContainsFunc(sides, hasBoth))
 }
 
+func isClockFault(w history.Window) bool { return w.Fault == "skew" || w.Fault == "strobe" }
+
 // provesGone reports whether the read r shows that w was replaced, and is not merely on its way.
 func (k keyHistory) provesGone(r, w history.Op) bool {
 	switch {
@@ -112,7 +114,7 @@ func (k keyHistory) provesGone(r, w history.Op) bool {
 	}
 	// The network is whole, and last-writer-wins will prefer the later put everywhere.
 	winner := k.onlySource(r)
-	return !hasSiblings(r) && !k.h.InFault(r.Begin) && winner.Kind == history.Put && w.End < winner.Begin && !skewed(k.h)
+	return !hasSiblings(r) && !k.h.InFault(r.Begin) && winner.Kind == history.Put && w.End < winner.Begin && !slices.ContainsFunc(k.h.Faults, isClockFault)
 }
 
 // onlySource returns the write that r has read. It returns the zero Op if there are several or none.

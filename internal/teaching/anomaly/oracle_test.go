@@ -108,7 +108,8 @@ func hasSources(model Model, ops []history.Op, source []int, i int) bool {
 	return false
 }
 
-// missesWrite reports whether a read returned a value that is older than a write that it must see.
+// missesWrite reports whether some session has no order of the writes in which each of its reads returned the newest
+// write that it must see, or a later one.
 func missesWrite(model Model, ops []history.Op, source []int) bool {
 	inSession := func(a, b int) bool { return ops[a].Session == ops[b].Session && precedes(ops[a], ops[b]) }
 	var causes func(a, b int) bool
@@ -120,6 +121,7 @@ func missesWrite(model Model, ops []history.Op, source []int) bool {
 		}
 		return false
 	}
+	older := map[string][][2]int{} // by session, the pairs of writes that its reads order
 	for r := range ops {
 		for w := range ops {
 			if ops[r].Kind != history.Get || ops[w].Kind == history.Get || ops[w].Key != ops[r].Key {
@@ -129,9 +131,26 @@ func missesWrite(model Model, ops []history.Op, source []int) bool {
 			for earlier := range ops {
 				must = must || model == MonotonicReads && ops[earlier].Kind == history.Get && source[earlier] == w && inSession(earlier, r)
 			}
-			if got := source[r]; must && (got < 0 || causes(got, w) || precedes(ops[got], ops[w])) {
+			if got := source[r]; must && got < 0 {
 				return true
+			} else if must && got != w {
+				older[ops[r].Session] = append(older[ops[r].Session], [2]int{w, got})
 			}
+		}
+	}
+	writes := slices.DeleteFunc(slices.Clone(ops), isRead)
+	for i := range writes {
+		writes[i].Outcome = store.OK // so that hasOrder leaves none out
+	}
+	index := func(op history.Op) int {
+		return slices.IndexFunc(ops, func(other history.Op) bool { return other.ID == op.ID })
+	}
+	for _, pairs := range older {
+		if !hasOrder(writes, map[string]string{}, func(x, y history.Op) bool {
+			a, b := index(x), index(y)
+			return x.Key == y.Key && (causes(a, b) || precedes(ops[a], ops[b]) || slices.Contains(pairs, [2]int{a, b}))
+		}) {
+			return true
 		}
 	}
 	return false
