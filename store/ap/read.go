@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -168,11 +170,25 @@ func (r *Replica) page(ctx context.Context, v *state.View, q store.Query) (page 
 		return store.Page{}, "", err
 	}
 	page.KeyEntry = v.KeyEntry(siblings)
+	if mutant.ServeLosingValue && q.Level == store.Monotonic && r.cfg.Policy == store.LWW && len(siblings) > 1 {
+		winner, _ := causal.Winner(siblings)
+		siblings = slices.DeleteFunc(slices.Clone(siblings), func(s causal.Sibling) bool { return s.Dot == winner.Dot })
+	}
 	if siblings = r.present.alive(siblings); len(siblings) > 0 {
 		page.Items = []store.Item{r.present.shown(q.Key, siblings, q.Siblings)}
 	}
+	if mutant.ServeDeletedValue {
+		if key := [2]any{r, q.Key}; len(page.Items) > 0 {
+			lastServed.Store(key, page.Items[0])
+		} else if item, ok := lastServed.Load(key); ok && q.Level == store.Bounded {
+			page.Items = []store.Item{item.(store.Item)}
+		}
+	}
 	return page, "", nil
 }
+
+// lastServed has the last item of each replica and key. Only mutant.ServeDeletedValue uses it.
+var lastServed sync.Map
 
 // quorumPage serves a get with level quorum. The entry for the session and the context describe the
 // merged state, which may not exist at any single replica yet.

@@ -109,6 +109,8 @@ var Bugs = []Bug{
 	{"StayAtIsolatedNode", "client: writes with w=majority stay at a node that cannot replicate them"},
 	{"AskSeedsInTurn", "client: seeds are asked one after the other, always from the same one"},
 	{"WatchWaitsForLostWrites", "ap: a watch waits forever for writes that a crash has lost"},
+	{"ServeLosingValue", "ap: a monotonic read of lww returns the loser of two concurrent writes"},
+	{"ServeDeletedValue", "ap: a bounded read of a deleted key returns the value that the replica served last"},
 	{"TimeWholeAppends", "cp: an append times out while its bytes still arrive"},
 	{"TimeWholeFrames", "ap: a stream times out while the bytes of a frame still arrive"},
 	{"TimeWholeChanges", "client: a watch times out while the bytes of a change still arrive"},

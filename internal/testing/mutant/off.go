@@ -108,6 +108,8 @@ const (
 	StayAtIsolatedNode         = false // client: writes with w=majority stay at a node that cannot replicate them
 	AskSeedsInTurn             = false // client: seeds are asked one after the other, always from the same one
 	WatchWaitsForLostWrites    = false // ap: a watch waits forever for writes that a crash has lost
+	ServeLosingValue           = false // ap: a monotonic read of lww returns the loser of two concurrent writes
+	ServeDeletedValue          = false // ap: a bounded read of a deleted key returns the value that the replica served last
 	TimeWholeAppends           = false // cp: an append times out while its bytes still arrive
 	TimeWholeFrames            = false // ap: a stream times out while the bytes of a frame still arrive
 	TimeWholeChanges           = false // client: a watch times out while the bytes of a change still arrive

@@ -116,6 +116,8 @@ var (
 	StayAtIsolatedNode         = name == "StayAtIsolatedNode"         // client: writes with w=majority stay at a node that cannot replicate them
 	AskSeedsInTurn             = name == "AskSeedsInTurn"             // client: seeds are asked one after the other, always from the same one
 	WatchWaitsForLostWrites    = name == "WatchWaitsForLostWrites"    // ap: a watch waits forever for writes that a crash has lost
+	ServeLosingValue           = name == "ServeLosingValue"           // ap: a monotonic read of lww returns the loser of two concurrent writes
+	ServeDeletedValue          = name == "ServeDeletedValue"          // ap: a bounded read of a deleted key returns the value that the replica served last
 	TimeWholeAppends           = name == "TimeWholeAppends"           // cp: an append times out while its bytes still arrive
 	TimeWholeFrames            = name == "TimeWholeFrames"            // ap: a stream times out while the bytes of a frame still arrive
 	TimeWholeChanges           = name == "TimeWholeChanges"           // client: a watch times out while the bytes of a change still arrive
