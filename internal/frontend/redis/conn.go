@@ -196,7 +196,7 @@ func (c *conn) answer(k *call, run func(*call)) {
 	run(k)
 	if cap(k.out.b) > bulkStep || len(k.out.b) > admission.Small { // the client may not read it for long
 		done := c.hold(k, int64((cap(k.out.b)-1)/bulkStep*bulkStep)) // the first step is free
-		defer func() { _ = c.out.Flush(); done() }() // the next Flush returns the error again
+		defer func() { _ = c.out.Flush(); done() }()                 // the next Flush returns the error again
 	}
 	_, _ = c.out.Write(k.out.b) // Flush returns its error
 	c.memory.Release(k.reserved)
