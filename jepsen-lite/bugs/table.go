@@ -176,8 +176,8 @@ var Table = []Row{
 	livenessRow("AskSeedsInTurn", Plan{Workload: "causal", Liveness: "region-lost-local", Nodes: 7}),
 	// The crash must lose a write that a watch has returned.
 	livenessRow("WatchWaitsForLostWrites", Plan{Workload: "causal", Liveness: "region-crashes", Unsynced: true}),
-	// Slow links make writes concurrent.
-	{Bug: "ServeLosingValue", Plan: Plan{Workload: "roaming", Latency: 40 * time.Millisecond}, Virtual: Pace{Rate: 200}, CaughtBy: by{"monotonic-reads"}},
+	// Slow links make writes concurrent. A session reveals the bug about once a minute.
+	{Bug: "ServeLosingValue", Plan: Plan{Workload: "roaming", Latency: 40 * time.Millisecond}, Virtual: Pace{Length: 4 * time.Minute, Rate: 200}, Real: Pace{Length: 3 * time.Minute}, CaughtBy: by{"monotonic-reads"}},
 	{Bug: "ServeDeletedValue", Plan: Plan{Workload: "bounded"}, Virtual: Pace{Length: 2 * time.Minute, Rate: 50}, Real: Pace{Length: 2 * time.Minute, Rate: 50}, CaughtBy: by{"staleness"}},
 	livenessRow("TimeWholeAppends", Plan{Workload: "causal", Liveness: "narrow-cp", Nodes: 3, Groups: 1}),
 	livenessRow("TimeWholeFrames", Plan{Workload: "causal", Liveness: "narrow-ap", Nodes: 3, Groups: 1}),
