@@ -66,9 +66,9 @@ func (a *admitter) enter(ctx context.Context, l lane, w work, maxCalls int) (adm
 	return gate.Enter(ctx, w.Size)
 }
 
-// done releases work that has ended with err. page is the response if the work is a read.
-func (a *admitter) done(t *admission.Ticket, w work, page *store.Page, err error) {
-	if w.query != 0 && err == nil {
+// readDone releases a read that has ended with page or err.
+func (a *admitter) readDone(t *admission.Ticket, w work, page *store.Page, err error) {
+	if err == nil {
 		w.Size = admission.SizeOf(page)
 		a.sizeOf(w.query).Store(w.query>>32<<32 | uint64(w.Size))
 	}
@@ -123,11 +123,12 @@ func (k *call) tryAdmitted(ctx context.Context) (failed failure, ok bool) {
 	if !k.progress.maybeApplied {
 		k.number.Release(err)
 	}
-	var page *store.Page
-	if answer, isRead := k.Response.(*protocol.ReadAnswer); isRead {
-		page = &answer.Page
+	switch answer := k.Response.(type) {
+	case *protocol.ReadAnswer:
+		k.c.admitter.readDone(&ticket, w, &answer.Page, err)
+	case *protocol.WriteAnswer:
+		ticket.Done(w.SizeWith(&answer.Result), err)
 	}
-	k.c.admitter.done(&ticket, w, page, err)
 	return failed, ok
 }
 

@@ -71,7 +71,7 @@ func (p pinned) read(ctx context.Context, ks shard.Keyspace, group store.GroupID
 	r.KeyspaceId, r.SessionWaitNs, x.Request, x.Response = group.Keyspace, int64(wait), r, &x.response
 	w := p.c.admitter.workOf(ks.Name, &q)
 	ticket, err := p.admittedTrip(ctx, &x.Exchange, lane{keyspace: ks.Name, level: q.Level}, w)
-	defer func() { p.c.admitter.done(&ticket, w, &page, err) }()
+	defer func() { p.c.admitter.readDone(&ticket, w, &page, err) }()
 	if err != nil {
 		return page, transport.AsRead(err)
 	}
@@ -95,7 +95,7 @@ func (p pinned) write(ctx context.Context, ks shard.Keyspace, group store.GroupI
 	r.KeyspaceId, r.SessionWaitNs, x.Request, x.Response = group.Keyspace, int64(wait), r, &x.response
 	w := work{Work: admission.OfWrite(c.Op, r)}
 	ticket, err := p.admittedTrip(ctx, &x.Exchange, lane{keyspace: ks.Name, needsAcks: c.W > store.WLocal}, w)
-	defer func() { ticket.Done(w.Size, err) }()
+	defer func() { ticket.Done(w.SizeWith(&result), err) }()
 	if err != nil {
 		return result, err
 	}

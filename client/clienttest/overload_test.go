@@ -61,6 +61,7 @@ var loadCases = []loadCase{
 	{call: "get", bottleneck: "downlink", size: 100_000, clients: 5, capacity: 10},
 	{call: "get", bottleneck: "downlink", size: 4000, clients: 1, capacity: 240},
 	{call: "get", bottleneck: "downlink", size: 100_000, clients: 1, capacity: 10, at: "n2"},
+	{call: "txn-get", bottleneck: "downlink", size: 100_000, clients: 1, capacity: 10},
 	{call: "scan", bottleneck: "downlink", size: 10_000, clients: 1, capacity: 10},
 	{call: "put", bottleneck: "uplink", size: 100_000, clients: 1, capacity: 10, mode: store.AP},
 	{call: "put", bottleneck: "disk", size: 16, clients: 1, capacity: 690, mode: store.AP},
@@ -254,6 +255,8 @@ func (l *loaded) do(ks *client.Keyspace, key string) (err error) {
 		_, err = ks.Put(ctx, key, l.value)
 	case "txn":
 		_, err = ks.Write(ctx, store.Command{Op: store.Transact, Txn: &store.Txn{Then: []store.Step{client.PutStep(key, l.value)}}})
+	case "txn-get":
+		_, err = ks.Txn(ctx, store.Txn{Then: []store.Step{client.GetStep(key)}})
 	case "get":
 		_, err = ks.Get(ctx, key)
 	case "scan":

@@ -22,6 +22,8 @@ const (
 	Small = 4 << 10
 	// Usual is the size of a call whose bytes are not known in advance. It counts like the recent calls of its gate.
 	Usual = -1
+	// cautious is like Usual, but counts as cautiousBytes until a call was served.
+	cautious, cautiousBytes = -2, 32 << 10
 
 	// horizon is both the time over which the rate is measured, and the most work that may be in progress.
 	horizon = time.Second
@@ -32,6 +34,8 @@ const (
 	// trustedBytes may be in progress while nothing shows that calls are slow. The rate of a gate with little to do
 	// says little about its capacity.
 	trustedBytes = 1 << 20
+	// mostBytes bounds the memory of the calls in progress, however fast they are.
+	mostBytes = 16 << 20
 	// stallTime is how long no call may finish or advance before those in progress stop counting. They then wait for
 	// something else than a bottleneck, such as a majority, and must not hold up calls that can be served.
 	stallTime = 3 * deadline.Poll
@@ -108,7 +112,9 @@ func (g *Gate) arrive(now time.Time, size int) Ticket {
 		g.busyAt = now
 	}
 	t := Ticket{Size: size, gate: g, cost: callBytes + size, allowed: horizon}
-	if size == Usual {
+	if size == cautious && g.finishedAt.IsZero() {
+		t.cost = cautiousBytes
+	} else if size < 0 {
 		if t.cost = callBytes + g.usualSize; g.usualTime < horizon/5 {
 			t.Size = g.usualSize
 		}
@@ -124,7 +130,7 @@ func (g *Gate) fits(t *Ticket, now time.Time) bool {
 	case g.bytes == 0, total <= leastBytes, total <= trustedBytes && now.Sub(g.slowAt) >= horizon:
 		return true
 	default:
-		return g.finishes(total, t.allowed, now)
+		return total <= mostBytes && g.finishes(total, t.allowed, now)
 	}
 }
 
@@ -193,6 +199,9 @@ func (t *Ticket) release(served bool, size int) {
 		credit := float64(callBytes+size) * t.weight(took)
 		if took > t.allowed/2 {
 			g.slowAt = now
+		}
+		if g.finishedAt.IsZero() {
+			g.usualSize = size
 		}
 		g.finished, g.finishedAt, g.advancedAt = g.recentBytes(now)+credit, now, now
 		g.usualSize += (size - g.usualSize) / 4

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -20,6 +21,8 @@ const (
 	Control
 	SmallWrite
 	LargeWrite
+	// ReadingWrite is a small transaction with gets, whose response may have any size.
+	ReadingWrite
 	SmallRead
 	LargeRead
 	// UnknownRead is a read whose response may have any size.
@@ -44,12 +47,29 @@ func OfWrite(op store.Op, r *kvpb.WriteRequest) Work {
 	switch {
 	case size > Small:
 		return Work{LargeWrite, size}
+	case HasGets(r.GetTxn()):
+		return Work{ReadingWrite, cautious}
 	case op == store.KeepAlive && !mutant.QueueKeepAlives:
 		return Work{KeepAlive, size}
 	case op == store.Revoke, op == store.OpenSession, op == store.CloseSession:
 		return Work{Control, size}
 	}
 	return Work{SmallWrite, size + len(r.GetKey())}
+}
+
+// HasGets reports whether the response to a transaction may be large.
+func HasGets(t *kvpb.Txn) bool {
+	isGet := func(s *kvpb.Step) bool { return s.GetOp() == kvpb.Op_OP_GET }
+	return slices.ContainsFunc(t.GetThen(), isGet) || slices.ContainsFunc(t.GetElse(), isGet)
+}
+
+// SizeWith returns the size of a write once its result is known.
+func (w Work) SizeWith(r *store.Result) int {
+	size := max(w.Size, 0)
+	for i := range r.Steps {
+		size += len(r.Steps[i].Value)
+	}
+	return size
 }
 
 // OfRead returns the work of a read whose response has size bytes.

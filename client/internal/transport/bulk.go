@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
@@ -40,7 +41,7 @@ func (cc *Conn) exchange(ctx context.Context, x *Exchange) (came Reach, err erro
 	write, _ := x.Request.(*kvpb.WriteRequest)
 	read, _ := x.Request.(*kvpb.ReadRequest)
 	switch size := len(write.GetValue()) + proto.Size(write.GetTxn()); {
-	case size > small || hasGets(write.GetTxn()) || largePage(read):
+	case size > small || admission.HasGets(write.GetTxn()) || largePage(read):
 		w.bulk = size > maxShared
 		return sendBulk(w.bulk || read != nil)
 	case read == nil || read.Limit > 0 || read.Count || read.PageBytes > 0 || spare <= 0:

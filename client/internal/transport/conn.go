@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -136,12 +135,6 @@ func (cc *Conn) forUnary(ctx context.Context, w *Wait, method string, request pr
 // maxShared is how many bytes of a write may go through the shared stream: as many as
 // the window of a stream has at first.
 const maxShared = 64 << 10
-
-// hasGets reports whether the response to a transaction may be large.
-func hasGets(t *kvpb.Txn) bool {
-	isGet := func(s *kvpb.Step) bool { return s.GetOp() == kvpb.Op_OP_GET }
-	return slices.ContainsFunc(t.GetThen(), isGet) || slices.ContainsFunc(t.GetElse(), isGet)
-}
 
 // largePage reports whether a read asks for a page that is likely to be large. The first page of a list of keys,
 // as locks and watches read it, is small as a rule, and never larger than a value.

@@ -256,7 +256,7 @@ func (s *kv) admittedWrite(ctx context.Context, at *place, c store.Command, deps
 		at.refused = ByLatency
 		return result, err
 	}
-	defer func() { ticket.Done(work.Size, err) }()
+	defer func() { ticket.Done(work.SizeWith(&result), err) }()
 	ctx, free := ticket.Watch(ctx)
 	defer free()
 	return s.writeThroughGate(ctx, at, c, deps)
