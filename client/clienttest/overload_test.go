@@ -289,10 +289,10 @@ func (o *outcomes) add(took time.Duration, err error) {
 
 // offer starts calls at a multiple of the capacity, from random clients, and does not wait for them.
 func (l *loaded) offer(factor float64, d time.Duration) *outcomes {
-	o := &outcomes{failed: map[store.Code]int{}}
+	o, random := &outcomes{failed: map[store.Code]int{}}, rand.New(rand.NewPCG(1, 1))
 	for began := time.Now(); time.Since(began) < d; time.Sleep(10 * time.Millisecond) {
 		for ; o.calls < int(time.Since(began).Seconds()*factor*float64(l.capacity)); o.calls++ {
-			ks, key := l.loaders[rand.IntN(len(l.loaders))], strconv.Itoa(o.calls%loadKeys)
+			ks, key := l.loaders[random.IntN(len(l.loaders))], strconv.Itoa(o.calls%loadKeys)
 			l.calls.Go(func() {
 				began := time.Now()
 				err := l.do(ks, key)

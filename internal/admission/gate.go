@@ -36,6 +36,8 @@ const (
 	trustedBytes = 1 << 20
 	// mostBytes bounds the memory of the calls in progress, however fast they are.
 	mostBytes = 16 << 20
+	// memory is how long a gate remembers a slow or rejected call.
+	memory = 4 * time.Second
 	// stallTime is how long no call may finish or advance before those in progress stop counting. They then wait for
 	// something else than a bottleneck, such as a majority, and must not hold up calls that can be served.
 	stallTime = 3 * deadline.Poll
@@ -52,7 +54,7 @@ type Gate struct {
 	// finished is the sum of the bytes of served calls at finishedAt. It decays with the horizon as its time constant.
 	finished   float64
 	finishedAt time.Time
-	// These are moving averages over served calls.
+	// These are moving averages over recent calls, except that usualTime rises immediately.
 	usualSize int
 	usualTime time.Duration
 
@@ -127,7 +129,7 @@ func (g *Gate) fits(t *Ticket, now time.Time) bool {
 	switch total := g.bytes + t.cost; {
 	case g.maxCalls > 0 && g.calls >= g.maxCalls:
 		return false
-	case g.bytes == 0, total <= leastBytes, total <= trustedBytes && now.Sub(g.slowAt) >= horizon:
+	case g.bytes == 0, total <= leastBytes, total <= trustedBytes && now.Sub(g.slowAt) >= memory:
 		return true
 	default:
 		return total <= mostBytes && g.finishes(total, t.allowed, now)
@@ -143,7 +145,7 @@ func (g *Gate) recentBytes(now time.Time) float64 {
 	return g.finished * math.Exp(-float64(now.Sub(g.finishedAt))/float64(horizon))
 }
 
-func (g *Gate) overloaded(now time.Time) bool { return now.Sub(g.rejectedAt) < overloadTime }
+func (g *Gate) overloaded(now time.Time) bool { return now.Sub(g.rejectedAt) < memory }
 
 func (g *Gate) admit(t *Ticket, now time.Time) {
 	g.calls++
@@ -194,10 +196,13 @@ func (t *Ticket) release(served bool, size int) {
 	if g.calls--; t.stalls == g.stalls {
 		g.bytes -= t.cost
 	}
+	took := now.Sub(t.began)
+	if served || took > g.usualTime && !g.stalled(now) { // calls that time out must raise it, too
+		g.usualTime = max(took, g.usualTime+(took-g.usualTime)/4)
+	}
 	if served {
-		took := now.Sub(t.began)
 		credit := float64(callBytes+size) * t.weight(took)
-		if took > t.allowed/2 {
+		if took > t.allowed/2 || size > Small && took > t.allowed/16 { // many clients may share the link
 			g.slowAt = now
 		}
 		if g.finishedAt.IsZero() {
@@ -205,7 +210,6 @@ func (t *Ticket) release(served bool, size int) {
 		}
 		g.finished, g.finishedAt, g.advancedAt = g.recentBytes(now)+credit, now, now
 		g.usualSize += (size - g.usualSize) / 4
-		g.usualTime += (took - g.usualTime) / 4
 	}
 	*t = Ticket{}
 	g.dispatch(now)

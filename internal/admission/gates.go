@@ -29,8 +29,16 @@ func (s *Gates[K]) Of(key K, maxCalls int) *Gate {
 		maps.DeleteFunc(s.all, func(_ K, g *Gate) bool { return g.idle() })
 		s.pruneAt = 2 * len(s.all)
 	}
-	s.all[key] = &Gate{maxCalls: maxCalls}
-	return s.all[key]
+	g := &Gate{maxCalls: maxCalls}
+	for _, other := range s.all { // they may share a link, so a new gate is as wary as they are
+		other.mu.Lock()
+		if other.slowAt.After(g.slowAt) {
+			g.slowAt = other.slowAt
+		}
+		other.mu.Unlock()
+	}
+	s.all[key] = g
+	return g
 }
 
 func (g *Gate) idle() bool {

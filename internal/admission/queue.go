@@ -17,8 +17,6 @@ const (
 	sweepInterval = 50 * time.Millisecond
 	// fewCalls at a gate are no overload, however slow they are.
 	fewCalls = 3
-	// overloadTime is how long a gate remains overloaded after a rejection.
-	overloadTime = 4 * time.Second
 )
 
 // queue holds the calls that wait at a gate.
@@ -46,7 +44,7 @@ type waiter struct {
 
 // enqueue makes a call wait. Once the gate is overloaded, it rejects a call immediately if the queue is too long for it.
 //
-// Soft deadlines extend in the queue until the gate is overloaded, which it is when the calls keep getting more. So a
+// Soft deadlines extend in the queue until the gate is overloaded, which it is when their number keeps growing. So a
 // batch or a pool of workers succeeds on any link.
 func (g *Gate) enqueue(t Ticket, now, end time.Time, soft bool) *waiter {
 	w, ahead := &waiter{ticket: t, arrived: now, end: end, soft: soft, done: make(chan struct{})}, g.waitingBytes
@@ -74,8 +72,13 @@ func (g *Gate) spareTime(w *waiter, now time.Time) time.Duration {
 	if w.end.IsZero() {
 		return time.Hour
 	}
+	// A quick call keeps a wide margin, because its time may still grow to the allowed one.
 	allowed := w.ticket.allowed
-	return w.end.Sub(now) - min(max(3*g.usualTime, allowed/4), allowed*3/2)
+	need := max(allowed/4, min(4*g.usualTime, allowed*7/5))
+	if !w.soft {
+		need = max(need, g.usualTime*5/4)
+	}
+	return w.end.Sub(now) - need
 }
 
 func (g *Gate) await(ctx context.Context, w *waiter) (Ticket, error) {
@@ -141,7 +144,7 @@ func (g *Gate) sweep() {
 	defer g.mu.Unlock()
 	now := time.Now()
 	if g.stalled(now) && now.Sub(g.busyAt) >= stallTime {
-		g.bytes, g.stalls, g.busyAt = 0, g.stalls+1, now
+		g.bytes, g.stalls, g.busyAt, g.slowAt = 0, g.stalls+1, now, time.Time{}
 	}
 	g.waiting = slices.DeleteFunc(g.waiting, func(w *waiter) bool { return g.expire(w, now) })
 	g.dispatch(now)
