@@ -217,7 +217,7 @@ func TestCheckFollowsASessionThroughItsToken(t *testing.T) {
 		c.Isolate("n2")
 		second := request("n1", first, write)
 		request("n2", "", read)
-		wantComplaint(t, "another session", complaint("read-your-writes"), "no session read a key after writing it")
+		wantComplaint(t, "another session", complaint("read-your-writes"), "")
 		request("n2", first, read)
 		wantComplaint(t, "an earlier token", complaint("read-your-writes"), "cannot be checked")
 		request("n2", second, read)

@@ -189,3 +189,54 @@ func ExampleCluster_Check() {
 	fmt.Println("causal:", c.Violation("causal") == "")
 	// Output: causal: true
 }
+
+// The application starts a new session for each request, so its user misses her own write.
+func ExampleWithEndUser() {
+	t := new(standIn) // in a test, use its *testing.T
+	defer t.end()
+	c := clienttest.Start(t, clienttest.Config{Record: true})
+	c.Create(clienttest.Keyspace{Name: "carts", Mode: store.AP})
+	c.Settle()
+	c.Isolate("n2")
+
+	ctx := clienttest.WithEndUser(t.Context(), "ada")
+	_, err := c.At("n1").Keyspace("carts").Put(ctx, "ada", []byte("tea"))
+	check(err)
+	_, err = c.At("n2").Keyspace("carts").Get(ctx, "ada")
+	check(err)
+	fmt.Println("violated:", c.Violation("read-your-writes") != "")
+	// Output: violated: true
+}
+
+// Slow hardware delays a write, but does not fail it.
+func ExampleCluster_Narrow() {
+	t := new(standIn) // in a test, use its *testing.T
+	defer t.end()
+	c := clienttest.Start(t, clienttest.Config{})
+	images := c.Create(clienttest.Keyspace{Name: "images", Mode: store.CP})
+
+	c.Narrow("*", 1_000_000)
+	c.SlowDisk("n1", 20*time.Millisecond)
+	_, err := images.Put(t.Context(), "logo", make([]byte, 100_000), client.WithTimeout(time.Minute))
+	fmt.Println(store.OutcomeOf(err))
+	// Output: ok
+}
+
+// Each worker waits for a lock, and keeps it until it is lost or the run ends.
+func ExampleCluster_RunWithFaultsContext() {
+	t := new(standIn) // in a test, use its *testing.T
+	defer t.end()
+	c := clienttest.Start(t, clienttest.Config{})
+	c.Create(clienttest.Keyspace{Name: "jobs", Mode: store.CP})
+
+	c.RunWithFaultsContext(time.Second, func(ctx context.Context, _ string, app *client.Client) {
+		if lock, err := app.Keyspace("jobs").Lock(ctx, "scheduler", 5*time.Second); err == nil {
+			select {
+			case <-lock.Lost():
+			case <-ctx.Done():
+			}
+		}
+	})
+	fmt.Println("all workers have stopped")
+	// Output: all workers have stopped
+}
