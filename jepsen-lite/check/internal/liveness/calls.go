@@ -72,10 +72,13 @@ func owed(p *period, g *group, op *history.Op) string {
 	return ""
 }
 
-// stallExcuses reports whether an ap write was applied by a node that reaches a majority only over stalling links.
-// Neither the node nor the client could know that before, and no other node may apply the write again.
+// stallExcuses reports whether an ap write may have been forwarded over a stalling link, or was applied by a node that
+// reaches a majority only over such links. Nobody could know that before, and no other node may apply the write again.
 func stallExcuses(p *period, g *group, op *history.Op) bool {
 	half, node := len(g.members)/2, op.ServedBy
+	if op.Code == store.Unknown && !g.cp && op.Node != "" && !slices.Contains(g.serving, op.Node) {
+		return len(p.mayReachOf(op.Node, g.serving)) > len(p.linkedTo(op.Node, g.serving))
+	}
 	return op.Code == store.NotReplicated && len(p.linkedTo(node, g.voting)) <= half && len(p.mayReachOf(node, g.voting)) > half
 }
 

@@ -79,6 +79,11 @@ func TestStallingLinksObligeOnlyTheOtherNodes(t *testing.T) {
 		"the node may lead":         stalling + " {/cut=A|n1}; 6 put mode=cp in=A",
 		"a small call may pass":     stalling + "; 6 get in=A node=n1 by=n2 {; 7 put mode=cp in=A/}",
 	})
+	const unknown = "; 6 put in=A outcome=unknown code=Unknown"
+	checkPairs(t, "failed with Unknown", map[string]string{
+		"a replica does not forward": stalling + " members=n1,n3" + unknown + " node={n3/n2}",
+		"a ping reveals a cut":       "0 network {cut/stalling}=n1|n2,n3 members=n1,n3" + unknown + " node=n2",
+	})
 }
 
 func TestRejectedSessions(t *testing.T) {
