@@ -165,16 +165,30 @@ func (c causalHistory) cyclic() bool {
 	return slices.ContainsFunc(c.ops, func(op *randomOp) bool { return c.before(op, op) })
 }
 
-// satisfies reports whether no read returned a value that a write visible to it had replaced.
+// satisfies reports whether each process can order the writes of a key so that they follow their causes, and each of
+// its reads returns the last visible one.
 func (c causalHistory) satisfies(visible visibility) bool {
 	for read, source := range c.source {
-		for _, w := range c.ops {
-			if w != read && w != source && w.key == read.key && !w.reads() && visible(c, w, read) && c.before(source, w) {
-				return false
+		newer := []*randomOp{source}
+		for i := 0; i < len(newer); i++ {
+			for _, w := range c.ops {
+				if w.key == read.key && !w.reads() && !slices.Contains(newer, w) && c.replaces(w, newer[i], read.process, visible) {
+					newer = append(newer, w)
+				}
 			}
+		}
+		if slices.ContainsFunc(newer[1:], func(w *randomOp) bool { return w != read && visible(c, w, read) }) {
+			return false
 		}
 	}
 	return !c.cyclic()
+}
+
+// replaces reports whether w follows old causally, or the process has read w although old was visible.
+func (c causalHistory) replaces(w, old *randomOp, process int, visible visibility) bool {
+	return c.before(old, w) || slices.ContainsFunc(c.ops, func(read *randomOp) bool {
+		return read.process == process && read != old && c.source[read] == w && visible(c, old, read)
+	})
 }
 
 // anyCausalHistory tries every subset of the writes without an outcome and every choice of the write that

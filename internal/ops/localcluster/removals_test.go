@@ -51,8 +51,8 @@ func TestOneOfTheRemovalsOfAllNodesIsRefused(t *testing.T) {
 
 		time.Sleep(10 * time.Second)
 		s.forget()
-		if refused := slices.DeleteFunc(codes, func(c store.Code) bool { return c != store.Invalid }); len(refused) != 1 || len(s.Nodes()) != 1 {
-			t.Errorf("%d removals were refused, and %v are left", len(refused), s.Nodes())
+		if refused := slices.DeleteFunc(slices.Clone(codes), func(c store.Code) bool { return c != store.Invalid }); len(refused) != 1 || len(s.Nodes()) != 1 {
+			t.Errorf("the removals have ended with %q, and %v are left", codes, s.Nodes())
 		}
 		s.wantJob()
 	})
