@@ -75,7 +75,8 @@ func (a *Server) CancelRemoval(ctx context.Context, r *kvpb.CancelRemovalRequest
 	return new(kvpb.CancelRemovalResponse), err
 }
 
-// decideStates calls decide with the current catalog, and again if it returns Conflict.
+// decideStates calls decide with the current catalog, and again if it returns Conflict, or Unavailable after the
+// states of the nodes have changed.
 func (a *Server) decideStates(ctx context.Context, decide func(shard.Topology) error) error {
 	for {
 		if !a.cfg.Catalog.Sync(ctx) {
@@ -84,7 +85,11 @@ func (a *Server) decideStates(ctx context.Context, decide func(shard.Topology) e
 				Msg: "the catalog's majority cannot be reached from here; nothing was changed",
 			})
 		}
-		if err := decide(a.cfg.Catalog.Topology()); !errors.Is(err, store.Conflict) {
+		t := a.cfg.Catalog.Topology()
+		err := decide(t)
+		outdated := errors.Is(err, store.Unavailable) && a.cfg.Catalog.Sync(ctx) &&
+			!slices.EqualFunc(t.Nodes, a.cfg.Catalog.Topology().Nodes, func(was, is shard.Node) bool { return was.State == is.State })
+		if !outdated && !errors.Is(err, store.Conflict) {
 			return err
 		}
 	}
