@@ -37,7 +37,7 @@ func WriteLevels(dir string, t *tradeoff.Table) (err error) {
 		return fmt.Errorf("report: %w", err)
 	}
 	t.Path = filepath.Join(dir, "levels.html")
-	v := levelsView{Table: t, Style: template.CSS(pageStyle), Method: tradeoff.Method}
+	v := levelsView{Table: t, Style: template.CSS(pageStyle), Method: tradeoff.Notes}
 	for _, row := range t.Rows {
 		level, _, _ := strings.Cut(row.Level, ":")
 		name := row.Mode + "-" + level + ".jsonl"

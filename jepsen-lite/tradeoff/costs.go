@@ -19,9 +19,11 @@ const grace = 3 * time.Second
 // warmUp is the beginning of a run that the costs leave out, because the clients are still connecting.
 const warmUp = 3 * time.Second
 
-// Method says how the costs are measured, and explains the surprising ones.
-const Method = "Availability is that of clients that stay at one node, from 3 s into the partition. Latency is that of the healthy network. " +
-	"On cp, quorum reads are served as strong reads. On ap, bounded reads fail on the majority side too, because the minority may have accepted newer writes."
+// Method says how the costs are measured.
+const Method = "Availability is that of clients that stay at one node, from 3 s into the partition. Latency is that of the healthy network."
+
+// Notes is Method, followed by the reasons for costs that may surprise.
+const Notes = Method + " On cp, quorum reads are served as strong reads. On ap, bounded reads fail on the majority side too, because the minority may have accepted newer writes."
 
 // Costs has the availability, the latency and the staleness of a setting.
 type Costs struct {

@@ -157,7 +157,7 @@ func (cs *Commands) printLevels(t *tradeoff.Table) {
 	cs.ui.Table(guarantees)
 	fmt.Fprintf(cs.ui.Out, "\nheld: %s.  not seen: %s.\nviolated #N: not guaranteed; the counterexample is at %s#N.\n\n", guarantee.Held, guarantee.NotSeen, t.Path)
 	cs.ui.Table(costs)
-	fmt.Fprintf(cs.ui.Out, "\n%s\n%s.\n", strings.ReplaceAll(tradeoff.Method, ". ", ".\n"), t.Conditions())
+	fmt.Fprintf(cs.ui.Out, "\n%s\n%s.\n", strings.ReplaceAll(tradeoff.Notes, ". ", ".\n"), t.Conditions())
 	if t.Warning != "" {
 		fmt.Fprintf(cs.ui.Out, "warning: %s\n", t.Warning)
 	}
