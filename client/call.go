@@ -27,8 +27,8 @@ import (
 // call is one operation on one group. It makes attempts, one after the other, until one succeeds or
 // another cannot help. It belongs to the goroutine that runs it.
 //
-// Each attempt has three steps: choose selects a node (route.go), ask sends the request and waits for
-// the answer, and after a failure decide says whether, where and when to try again (retry.go).
+// Each attempt has four steps: it waits for admission (admit.go), choose selects a node (route.go), ask sends the
+// request and waits for the response, and after a failure decide says whether, where and when to try again (retry.go).
 type call struct {
 	operation
 	attempt

@@ -44,8 +44,8 @@ type waiter struct {
 
 // enqueue makes a call wait. Once the gate is overloaded, it rejects a call immediately if the queue is too long for it.
 //
-// Soft deadlines extend in the queue until the gate is overloaded, which it is when their number keeps growing. So a
-// batch or a pool of workers succeeds on any link.
+// Soft deadlines extend in the queue until the gate is overloaded. A queue that keeps growing counts as overload. The
+// queue of a batch or a pool of workers stops growing, so their calls succeed even on a slow link.
 func (g *Gate) enqueue(t Ticket, now, end time.Time, soft bool) *waiter {
 	w, ahead := &waiter{ticket: t, arrived: now, end: end, soft: soft, done: make(chan struct{})}, g.waitingBytes
 	if len(g.waiting) == 0 {

@@ -57,7 +57,8 @@ type sample struct {
 	ops  []sampleOp
 	mode string // cp, lww or siblings
 
-	revisions, absentAtZero, dots, nodes, dumps, stamps bool // what it records
+	// These select the evidence that the history records.
+	revisions, absentAtZero, dots, nodes, dumps, stamps bool
 
 	eventual bool // all gets have that level
 	repeats  bool // values repeat

@@ -73,7 +73,7 @@ func owed(p *period, g *group, op *history.Op) string {
 }
 
 // stallExcuses reports whether an ap write may have been forwarded over a stalling link, or was applied by a node that
-// reaches a majority only over such links. Nobody could know that before, and no other node may apply the write again.
+// reaches a majority only over such links. Pings do not reveal these links, and the write cannot be retried elsewhere.
 func stallExcuses(p *period, g *group, op *history.Op) bool {
 	half, node := len(g.members)/2, op.ServedBy
 	if op.Code == store.Unknown && !g.cp && op.Node != "" && !slices.Contains(g.serving, op.Node) {
