@@ -41,12 +41,12 @@ func (cc *Conn) exchange(ctx context.Context, x *Exchange) (came Reach, err erro
 	write, _ := x.Request.(*kvpb.WriteRequest)
 	read, _ := x.Request.(*kvpb.ReadRequest)
 	switch size := len(write.GetValue()) + proto.Size(write.GetTxn()); {
-	case size > small || admission.HasGets(write.GetTxn()) || largePage(read):
+	case cc.isBulk(size, small) || admission.HasGets(write.GetTxn()) || largePage(read):
 		w.bulk = size > maxShared
 		return sendBulk(w.bulk || read != nil)
 	case read == nil || read.Limit > 0 || read.Count || read.PageBytes > 0 || spare <= 0:
 		return cc.send(ctx, x, false)
-	case x.Expected > small:
+	case cc.isBulk(x.Expected, small):
 		came, err = sendBulk(x.Expected > maxShared)
 	default:
 		read.PageBytes = uint32(small)
@@ -58,6 +58,12 @@ func (cc *Conn) exchange(ctx context.Context, x *Exchange) (came Reach, err erro
 		came, err = sendBulk(true) // unlike the stream, a unary call stops its transfer if the caller leaves
 	}
 	return came, err
+}
+
+// isBulk reports whether a message of a known size belongs on the bulk connection. Admission lets a flood through a
+// few calls at a time, so they may look lone. Being lone therefore only saves a dial.
+func (cc *Conn) isBulk(size, small int) bool {
+	return size > small || size > admission.Small && cc.bulk.GetState() == connectivity.Ready
 }
 
 // connectBulk reports whether the bulk connection is established. Calls wait for it only briefly, and not again
