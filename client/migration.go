@@ -109,6 +109,19 @@ func misfitsMigrated(ks shard.Keyspace, err error) bool {
 	return ks.OriginID != 0 && (errors.Is(err, store.Invalid) || errors.Is(err, store.Unsupported))
 }
 
+// inherit makes a session from before a migration depend on the copied keys of a call's group, so that it learns of their loss.
+func (k *Keyspace) inherit(s *Session, a access) {
+	ks, _ := k.c.router.Topology().Keyspace(k.name)
+	if a.group == (store.GroupID{}) {
+		a.group = ks.Group(a.keys[0].From)
+	}
+	if a.group.Keyspace == ks.ID && a.group.Shard < uint32(len(ks.Copied)) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.tok.Inherit(a.group, ks.FormerIDs, ks.Copied[a.group.Shard], !a.write)
+	}
+}
+
 // predatesMigration reports whether a token has entries of the keyspace's earlier groups, and none of the current ones.
 func (c *Client) predatesMigration(token string, ks shard.Keyspace) (earlier bool) {
 	s, err := c.ResumeSession(token)

@@ -79,6 +79,7 @@ type sendFunc func(s *Session, wait time.Duration) error
 // withSession makes a call in the session s. If that is the client's own, it may do so in a part of it, and
 // then returns true.
 func (k *Keyspace) withSession(ctx context.Context, s *Session, a access, send sendFunc) (unordered bool, err error) {
+	k.inherit(s, a)
 	own := s.own
 	switch {
 	case own == nil:

@@ -42,7 +42,7 @@ func ToKeyspace(k shard.Keyspace) *kvpb.Keyspace {
 		LeaderZone: k.LeaderZone,
 		QuotaBytes: k.Quota,
 		ReadOnly:   k.ReadOnly,
-		OriginId:   k.OriginID,
+		OriginId:   k.OriginID, FormerIds: k.FormerIDs, Copied: k.Copied, WasCp: k.WasCP,
 	}
 	for s := range uint32(len(k.Placement)) {
 		out.Placement = append(out.Placement, &kvpb.Group{Shard: s, Members: k.Listed(s)})
@@ -58,7 +58,7 @@ func FromKeyspace(k *kvpb.Keyspace) (shard.Keyspace, error) {
 		return shard.Keyspace{}, err
 	}
 	out := shard.Keyspace{ID: k.GetId(), Name: k.GetName(), Mode: mode, Groups: k.GetGroups(), LeaderZone: k.GetLeaderZone(), Quota: k.GetQuotaBytes()}
-	out.ReadOnly, out.OriginID = k.GetReadOnly(), k.GetOriginId()
+	out.ReadOnly, out.OriginID, out.FormerIDs, out.Copied, out.WasCP = k.GetReadOnly(), k.GetOriginId(), k.GetFormerIds(), k.GetCopied(), k.GetWasCp()
 	if mode == store.AP {
 		if err := fromAP(k, &out); err != nil {
 			return shard.Keyspace{}, err

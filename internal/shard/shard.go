@@ -44,13 +44,15 @@ type Keyspace struct {
 	Quota      uint64           // the size in bytes from which it rejects new data, or 0
 	ReadOnly   bool             // it rejects the writes of clients
 	OriginID   uint64           // its ID before the first migration, or 0
+	FormerIDs  []uint64         // before its latest migrations
+	Copied     [][]byte         // by shard: the entry of the keys that the last migration has copied
+	WasCP      bool             // before any of its migrations
 	Placement  [][]string       // names of the nodes of each group, by shard
 	Replicas   int              // members that each group shall have; known to nodes only
 	Moves      []Move           // by shard; nil or shorter: nothing moves there; known to nodes only
 
 	FirstRevision uint64     // cp: of each group while it is empty; ap: above its former cp revisions; known to nodes only
 	FromBackup    bool       // it is or was filled by the restore of a backup; known to nodes only
-	FormerIDs     []uint64   // before its latest migrations; known to nodes only
 	Paused        bool       // calls wait for the decision of a migration; known to nodes only
 	Migration     *Migration // set in the staging keyspace of a migration; known to nodes only
 }

@@ -4266,19 +4266,23 @@ func (x *Node) GetDisk() uint64 {
 }
 
 type Keyspace struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Mode          string                 `protobuf:"bytes,3,opt,name=mode,proto3" json:"mode,omitempty"`
-	Groups        uint32                 `protobuf:"varint,4,opt,name=groups,proto3" json:"groups,omitempty"`
-	Conflict      string                 `protobuf:"bytes,5,opt,name=conflict,proto3" json:"conflict,omitempty"`     // ap
-	W             string                 `protobuf:"bytes,6,opt,name=w,proto3" json:"w,omitempty"`                   // ap
-	Durability    string                 `protobuf:"bytes,7,opt,name=durability,proto3" json:"durability,omitempty"` // ap
-	Placement     []*Group               `protobuf:"bytes,8,rep,name=placement,proto3" json:"placement,omitempty"`
-	LeaderZone    string                 `protobuf:"bytes,9,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`   // cp: the zone that its leaders prefer, if any
-	QuotaBytes    uint64                 `protobuf:"varint,10,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // 0: none
-	ReadOnly      bool                   `protobuf:"varint,11,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
-	OriginId      uint64                 `protobuf:"varint,12,opt,name=origin_id,json=originId,proto3" json:"origin_id,omitempty"` // its ID before the first migration, or 0
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Id         uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name       string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Mode       string                 `protobuf:"bytes,3,opt,name=mode,proto3" json:"mode,omitempty"`
+	Groups     uint32                 `protobuf:"varint,4,opt,name=groups,proto3" json:"groups,omitempty"`
+	Conflict   string                 `protobuf:"bytes,5,opt,name=conflict,proto3" json:"conflict,omitempty"`     // ap
+	W          string                 `protobuf:"bytes,6,opt,name=w,proto3" json:"w,omitempty"`                   // ap
+	Durability string                 `protobuf:"bytes,7,opt,name=durability,proto3" json:"durability,omitempty"` // ap
+	Placement  []*Group               `protobuf:"bytes,8,rep,name=placement,proto3" json:"placement,omitempty"`
+	LeaderZone string                 `protobuf:"bytes,9,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`   // cp: the zone that its leaders prefer, if any
+	QuotaBytes uint64                 `protobuf:"varint,10,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // 0: none
+	ReadOnly   bool                   `protobuf:"varint,11,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	OriginId   uint64                 `protobuf:"varint,12,opt,name=origin_id,json=originId,proto3" json:"origin_id,omitempty"` // its ID before the first migration, or 0
+	// Releases up to c7b9f921 send none of the following.
+	FormerIds     []uint64 `protobuf:"varint,13,rep,packed,name=former_ids,json=formerIds,proto3" json:"former_ids,omitempty"` // before its latest migrations
+	Copied        [][]byte `protobuf:"bytes,14,rep,name=copied,proto3" json:"copied,omitempty"`                                // by shard: the entry of the keys that the last migration has copied
+	WasCp         bool     `protobuf:"varint,15,opt,name=was_cp,json=wasCp,proto3" json:"was_cp,omitempty"`                    // before any of its migrations
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4395,6 +4399,27 @@ func (x *Keyspace) GetOriginId() uint64 {
 		return x.OriginId
 	}
 	return 0
+}
+
+func (x *Keyspace) GetFormerIds() []uint64 {
+	if x != nil {
+		return x.FormerIds
+	}
+	return nil
+}
+
+func (x *Keyspace) GetCopied() [][]byte {
+	if x != nil {
+		return x.Copied
+	}
+	return nil
+}
+
+func (x *Keyspace) GetWasCp() bool {
+	if x != nil {
+		return x.WasCp
+	}
+	return false
 }
 
 type Group struct {
@@ -4915,8 +4940,10 @@ func (x *StreamFrame) GetPayload() []byte {
 }
 
 type StatusRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	GroupSizes    bool                   `protobuf:"varint,1,opt,name=group_sizes,json=groupSizes,proto3" json:"group_sizes,omitempty"` // also estimate the sizes of the node's replicas, which may read the disk
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	GroupSizes bool                   `protobuf:"varint,1,opt,name=group_sizes,json=groupSizes,proto3" json:"group_sizes,omitempty"` // also estimate the sizes of the node's replicas, which may read the disk
+	// Unless it is 0, the response waits while this is the digest of the replicas with a quota. Releases up to c7b9f921 ignore it.
+	KnownSizes    uint64 `protobuf:"fixed64,2,opt,name=known_sizes,json=knownSizes,proto3" json:"known_sizes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4956,6 +4983,13 @@ func (x *StatusRequest) GetGroupSizes() bool {
 		return x.GroupSizes
 	}
 	return false
+}
+
+func (x *StatusRequest) GetKnownSizes() uint64 {
+	if x != nil {
+		return x.KnownSizes
+	}
+	return 0
 }
 
 type StatusResponse struct {
@@ -6285,7 +6319,7 @@ type MigrationPlan struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	From          *Keyspace              `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	To            *Keyspace              `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`                                 // without an ID
-	SizeBytes     uint64                 `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"` // of the keys and values, counted once
+	SizeBytes     uint64                 `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"` // of the keys and values in the new mode, counted once
 	Space         []*MigrationSpace      `protobuf:"bytes,4,rep,name=space,proto3" json:"space,omitempty"`                           // by node name; empty with durability memory
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10849,7 +10883,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06gossip\x18\x03 \x01(\tR\x06gossip\x12\x14\n" +
 	"\x05admin\x18\x04 \x01(\tR\x05admin\x12\x12\n" +
 	"\x04zone\x18\x05 \x01(\tR\x04zone\x12\x12\n" +
-	"\x04disk\x18\x06 \x01(\x06R\x04disk\"\xd3\x02\n" +
+	"\x04disk\x18\x06 \x01(\x06R\x04disk\"\xa1\x03\n" +
 	"\bKeyspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -10867,7 +10901,11 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	" \x01(\x04R\n" +
 	"quotaBytes\x12\x1b\n" +
 	"\tread_only\x18\v \x01(\bR\breadOnly\x12\x1b\n" +
-	"\torigin_id\x18\f \x01(\x04R\boriginId\"O\n" +
+	"\torigin_id\x18\f \x01(\x04R\boriginId\x12\x1d\n" +
+	"\n" +
+	"former_ids\x18\r \x03(\x04R\tformerIds\x12\x16\n" +
+	"\x06copied\x18\x0e \x03(\fR\x06copied\x12\x15\n" +
+	"\x06was_cp\x18\x0f \x01(\bR\x05wasCp\"O\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
 	"\amembers\x18\x02 \x03(\tR\amembers\x12\x16\n" +
@@ -10916,10 +10954,12 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05shard\x18\x03 \x01(\rR\x05shard\x12\x12\n" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x05 \x01(\tR\x02to\x12\x18\n" +
-	"\apayload\x18\x06 \x01(\fR\apayload\"0\n" +
+	"\apayload\x18\x06 \x01(\fR\apayload\"Q\n" +
 	"\rStatusRequest\x12\x1f\n" +
 	"\vgroup_sizes\x18\x01 \x01(\bR\n" +
-	"groupSizes\"\x89\t\n" +
+	"groupSizes\x12\x1f\n" +
+	"\vknown_sizes\x18\x02 \x01(\x06R\n" +
+	"knownSizes\"\x89\t\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +

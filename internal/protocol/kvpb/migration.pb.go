@@ -191,6 +191,7 @@ type ExportKeysRequest struct {
 	DigestFrom    *string                `protobuf:"bytes,8,opt,name=digest_from,json=digestFrom,proto3,oneof" json:"digest_from,omitempty"`
 	DigestTo      string                 `protobuf:"bytes,9,opt,name=digest_to,json=digestTo,proto3" json:"digest_to,omitempty"` // excluded; empty: no limit
 	ChangedBytes  uint32                 `protobuf:"varint,10,opt,name=changed_bytes,json=changedBytes,proto3" json:"changed_bytes,omitempty"`
+	Clears        bool                   `protobuf:"varint,11,opt,name=clears,proto3" json:"clears,omitempty"` // the caller applies ExportKeysResponse.cleared; releases up to c7b9f921 do not
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -295,16 +296,25 @@ func (x *ExportKeysRequest) GetChangedBytes() uint32 {
 	return 0
 }
 
+func (x *ExportKeysRequest) GetClears() bool {
+	if x != nil {
+		return x.Clears
+	}
+	return false
+}
+
 type ExportKeysResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	History       string                 `protobuf:"bytes,1,opt,name=history,proto3" json:"history,omitempty"` // positions can be compared only if this is the same
-	Position      uint64                 `protobuf:"varint,2,opt,name=position,proto3" json:"position,omitempty"`
-	Behind        bool                   `protobuf:"varint,3,opt,name=behind,proto3" json:"behind,omitempty"` // the view has changes after position
-	Changed       []*logpb.KeyCopy       `protobuf:"bytes,4,rep,name=changed,proto3" json:"changed,omitempty"`
-	Page          []*logpb.KeyCopy       `protobuf:"bytes,5,rep,name=page,proto3" json:"page,omitempty"`
-	NextPage      *string                `protobuf:"bytes,6,opt,name=next_page,json=nextPage,proto3,oneof" json:"next_page,omitempty"`
-	Digest        uint64                 `protobuf:"fixed64,7,opt,name=digest,proto3" json:"digest,omitempty"` // the sum of the hashes of the keys in the range
-	DigestKeys    uint64                 `protobuf:"varint,8,opt,name=digest_keys,json=digestKeys,proto3" json:"digest_keys,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	History    string                 `protobuf:"bytes,1,opt,name=history,proto3" json:"history,omitempty"` // positions can be compared only if this is the same
+	Position   uint64                 `protobuf:"varint,2,opt,name=position,proto3" json:"position,omitempty"`
+	Behind     bool                   `protobuf:"varint,3,opt,name=behind,proto3" json:"behind,omitempty"` // the view has changes after position
+	Changed    []*logpb.KeyCopy       `protobuf:"bytes,4,rep,name=changed,proto3" json:"changed,omitempty"`
+	Page       []*logpb.KeyCopy       `protobuf:"bytes,5,rep,name=page,proto3" json:"page,omitempty"`
+	NextPage   *string                `protobuf:"bytes,6,opt,name=next_page,json=nextPage,proto3,oneof" json:"next_page,omitempty"`
+	Digest     uint64                 `protobuf:"fixed64,7,opt,name=digest,proto3" json:"digest,omitempty"` // the sum of the hashes of the keys in the range
+	DigestKeys uint64                 `protobuf:"varint,8,opt,name=digest_keys,json=digestKeys,proto3" json:"digest_keys,omitempty"`
+	// The ranges that prefix deletes have emptied, each from its prefix up to an excluded key. They apply before changed.
+	Cleared       map[string][]byte `protobuf:"bytes,9,rep,name=cleared,proto3" json:"cleared,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -393,6 +403,13 @@ func (x *ExportKeysResponse) GetDigestKeys() uint64 {
 		return x.DigestKeys
 	}
 	return 0
+}
+
+func (x *ExportKeysResponse) GetCleared() map[string][]byte {
+	if x != nil {
+		return x.Cleared
+	}
+	return nil
 }
 
 type ImportKeysRequest struct {
@@ -687,7 +704,7 @@ const file_kv_v1_migration_proto_rawDesc = "" +
 	"\n" +
 	"size_bytes\x18\x03 \x01(\x04R\tsizeBytes\x12\x1f\n" +
 	"\vheld_leases\x18\x04 \x01(\x04R\n" +
-	"heldLeases\"\xe1\x02\n" +
+	"heldLeases\"\xf9\x02\n" +
 	"\x11ExportKeysRequest\x12\x1f\n" +
 	"\vkeyspace_id\x18\x01 \x01(\x04R\n" +
 	"keyspaceId\x12\x14\n" +
@@ -702,10 +719,11 @@ const file_kv_v1_migration_proto_rawDesc = "" +
 	"digestFrom\x88\x01\x01\x12\x1b\n" +
 	"\tdigest_to\x18\t \x01(\tR\bdigestTo\x12#\n" +
 	"\rchanged_bytes\x18\n" +
-	" \x01(\rR\fchangedBytesB\v\n" +
+	" \x01(\rR\fchangedBytes\x12\x16\n" +
+	"\x06clears\x18\v \x01(\bR\x06clearsB\v\n" +
 	"\t_positionB\a\n" +
 	"\x05_pageB\x0e\n" +
-	"\f_digest_from\"\xa9\x02\n" +
+	"\f_digest_from\"\xae\x03\n" +
 	"\x12ExportKeysResponse\x12\x18\n" +
 	"\ahistory\x18\x01 \x01(\tR\ahistory\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x04R\bposition\x12\x16\n" +
@@ -715,7 +733,11 @@ const file_kv_v1_migration_proto_rawDesc = "" +
 	"\tnext_page\x18\x06 \x01(\tH\x00R\bnextPage\x88\x01\x01\x12\x16\n" +
 	"\x06digest\x18\a \x01(\x06R\x06digest\x12\x1f\n" +
 	"\vdigest_keys\x18\b \x01(\x04R\n" +
-	"digestKeysB\f\n" +
+	"digestKeys\x12G\n" +
+	"\acleared\x18\t \x03(\v2-.dialkv.kv.v1.ExportKeysResponse.ClearedEntryR\acleared\x1a:\n" +
+	"\fClearedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01B\f\n" +
 	"\n" +
 	"_next_page\"y\n" +
 	"\x11ImportKeysRequest\x12\x1f\n" +
@@ -756,7 +778,7 @@ func file_kv_v1_migration_proto_rawDescGZIP() []byte {
 	return file_kv_v1_migration_proto_rawDescData
 }
 
-var file_kv_v1_migration_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_kv_v1_migration_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_kv_v1_migration_proto_goTypes = []any{
 	(*BarrierRequest)(nil),      // 0: dialkv.kv.v1.BarrierRequest
 	(*BarrierResponse)(nil),     // 1: dialkv.kv.v1.BarrierResponse
@@ -768,30 +790,32 @@ var file_kv_v1_migration_proto_goTypes = []any{
 	(*CoordinatesResponse)(nil), // 7: dialkv.kv.v1.CoordinatesResponse
 	(*StepsRequest)(nil),        // 8: dialkv.kv.v1.StepsRequest
 	(*StepsResponse)(nil),       // 9: dialkv.kv.v1.StepsResponse
-	nil,                         // 10: dialkv.kv.v1.StepsResponse.AdvancingEntry
-	(*logpb.KeyCopy)(nil),       // 11: dialkv.log.v1.KeyCopy
-	(*logpb.Import)(nil),        // 12: dialkv.log.v1.Import
+	nil,                         // 10: dialkv.kv.v1.ExportKeysResponse.ClearedEntry
+	nil,                         // 11: dialkv.kv.v1.StepsResponse.AdvancingEntry
+	(*logpb.KeyCopy)(nil),       // 12: dialkv.log.v1.KeyCopy
+	(*logpb.Import)(nil),        // 13: dialkv.log.v1.Import
 }
 var file_kv_v1_migration_proto_depIdxs = []int32{
-	11, // 0: dialkv.kv.v1.ExportKeysResponse.changed:type_name -> dialkv.log.v1.KeyCopy
-	11, // 1: dialkv.kv.v1.ExportKeysResponse.page:type_name -> dialkv.log.v1.KeyCopy
-	12, // 2: dialkv.kv.v1.ImportKeysRequest.import:type_name -> dialkv.log.v1.Import
-	10, // 3: dialkv.kv.v1.StepsResponse.advancing:type_name -> dialkv.kv.v1.StepsResponse.AdvancingEntry
-	0,  // 4: dialkv.kv.v1.Migration.Barrier:input_type -> dialkv.kv.v1.BarrierRequest
-	2,  // 5: dialkv.kv.v1.Migration.ExportKeys:input_type -> dialkv.kv.v1.ExportKeysRequest
-	4,  // 6: dialkv.kv.v1.Migration.ImportKeys:input_type -> dialkv.kv.v1.ImportKeysRequest
-	6,  // 7: dialkv.kv.v1.Migration.Coordinates:input_type -> dialkv.kv.v1.CoordinatesRequest
-	8,  // 8: dialkv.kv.v1.Migration.Steps:input_type -> dialkv.kv.v1.StepsRequest
-	1,  // 9: dialkv.kv.v1.Migration.Barrier:output_type -> dialkv.kv.v1.BarrierResponse
-	3,  // 10: dialkv.kv.v1.Migration.ExportKeys:output_type -> dialkv.kv.v1.ExportKeysResponse
-	5,  // 11: dialkv.kv.v1.Migration.ImportKeys:output_type -> dialkv.kv.v1.ImportKeysResponse
-	7,  // 12: dialkv.kv.v1.Migration.Coordinates:output_type -> dialkv.kv.v1.CoordinatesResponse
-	9,  // 13: dialkv.kv.v1.Migration.Steps:output_type -> dialkv.kv.v1.StepsResponse
-	9,  // [9:14] is the sub-list for method output_type
-	4,  // [4:9] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	12, // 0: dialkv.kv.v1.ExportKeysResponse.changed:type_name -> dialkv.log.v1.KeyCopy
+	12, // 1: dialkv.kv.v1.ExportKeysResponse.page:type_name -> dialkv.log.v1.KeyCopy
+	10, // 2: dialkv.kv.v1.ExportKeysResponse.cleared:type_name -> dialkv.kv.v1.ExportKeysResponse.ClearedEntry
+	13, // 3: dialkv.kv.v1.ImportKeysRequest.import:type_name -> dialkv.log.v1.Import
+	11, // 4: dialkv.kv.v1.StepsResponse.advancing:type_name -> dialkv.kv.v1.StepsResponse.AdvancingEntry
+	0,  // 5: dialkv.kv.v1.Migration.Barrier:input_type -> dialkv.kv.v1.BarrierRequest
+	2,  // 6: dialkv.kv.v1.Migration.ExportKeys:input_type -> dialkv.kv.v1.ExportKeysRequest
+	4,  // 7: dialkv.kv.v1.Migration.ImportKeys:input_type -> dialkv.kv.v1.ImportKeysRequest
+	6,  // 8: dialkv.kv.v1.Migration.Coordinates:input_type -> dialkv.kv.v1.CoordinatesRequest
+	8,  // 9: dialkv.kv.v1.Migration.Steps:input_type -> dialkv.kv.v1.StepsRequest
+	1,  // 10: dialkv.kv.v1.Migration.Barrier:output_type -> dialkv.kv.v1.BarrierResponse
+	3,  // 11: dialkv.kv.v1.Migration.ExportKeys:output_type -> dialkv.kv.v1.ExportKeysResponse
+	5,  // 12: dialkv.kv.v1.Migration.ImportKeys:output_type -> dialkv.kv.v1.ImportKeysResponse
+	7,  // 13: dialkv.kv.v1.Migration.Coordinates:output_type -> dialkv.kv.v1.CoordinatesResponse
+	9,  // 14: dialkv.kv.v1.Migration.Steps:output_type -> dialkv.kv.v1.StepsResponse
+	10, // [10:15] is the sub-list for method output_type
+	5,  // [5:10] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_migration_proto_init() }
@@ -809,7 +833,7 @@ func file_kv_v1_migration_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_migration_proto_rawDesc), len(file_kv_v1_migration_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -4765,6 +4765,8 @@ type CatalogKeyspace struct {
 	ReadOnly      bool                   `protobuf:"varint,13,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	OriginId      uint64                 `protobuf:"varint,14,opt,name=origin_id,json=originId,proto3" json:"origin_id,omitempty"`           // its ID before the first migration, or 0
 	FormerIds     []uint64               `protobuf:"varint,18,rep,packed,name=former_ids,json=formerIds,proto3" json:"former_ids,omitempty"` // before its latest migrations
+	Copied        [][]byte               `protobuf:"bytes,19,rep,name=copied,proto3" json:"copied,omitempty"`                                // by shard: the entry of the keys that the last migration has copied
+	WasCp         bool                   `protobuf:"varint,20,opt,name=was_cp,json=wasCp,proto3" json:"was_cp,omitempty"`                    // before any of its migrations
 	// Only in the staging keyspace of a migration.
 	SourceId      uint64 `protobuf:"varint,15,opt,name=source_id,json=sourceId,proto3" json:"source_id,omitempty"`
 	Coordinator   string `protobuf:"bytes,16,opt,name=coordinator,proto3" json:"coordinator,omitempty"`
@@ -4906,6 +4908,20 @@ func (x *CatalogKeyspace) GetFormerIds() []uint64 {
 		return x.FormerIds
 	}
 	return nil
+}
+
+func (x *CatalogKeyspace) GetCopied() [][]byte {
+	if x != nil {
+		return x.Copied
+	}
+	return nil
+}
+
+func (x *CatalogKeyspace) GetWasCp() bool {
+	if x != nil {
+		return x.WasCp
+	}
+	return false
 }
 
 func (x *CatalogKeyspace) GetSourceId() uint64 {
@@ -5740,7 +5756,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\rSTATE_LEAVING\x10\x01\x12\x0e\n" +
 	"\n" +
 	"STATE_DEAD\x10\x02\x12\x11\n" +
-	"\rSTATE_REMOVED\x10\x03\"\xa8\x04\n" +
+	"\rSTATE_REMOVED\x10\x03\"\xd7\x04\n" +
 	"\x0fCatalogKeyspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -5762,7 +5778,9 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\tread_only\x18\r \x01(\bR\breadOnly\x12\x1b\n" +
 	"\torigin_id\x18\x0e \x01(\x04R\boriginId\x12\x1d\n" +
 	"\n" +
-	"former_ids\x18\x12 \x03(\x04R\tformerIds\x12\x1b\n" +
+	"former_ids\x18\x12 \x03(\x04R\tformerIds\x12\x16\n" +
+	"\x06copied\x18\x13 \x03(\fR\x06copied\x12\x15\n" +
+	"\x06was_cp\x18\x14 \x01(\bR\x05wasCp\x12\x1b\n" +
 	"\tsource_id\x18\x0f \x01(\x04R\bsourceId\x12 \n" +
 	"\vcoordinator\x18\x10 \x01(\tR\vcoordinator\x12#\n" +
 	"\rsource_paused\x18\x11 \x01(\bR\fsourcePaused\"\xb6\x01\n" +

@@ -105,6 +105,21 @@ func (t *Token) LearnUnread(group store.GroupID, d Deps) {
 	t.Learn(group, d)
 }
 
+// Inherit adds the entry of the keys that a migration has copied into a group, if the session has used one of the former
+// keyspaces and has given up nothing of the group. Only a read counts them as read, because a watch may continue there.
+func (t *Token) Inherit(group store.GroupID, former []uint64, copied store.Entry, reads bool) {
+	used := slices.ContainsFunc(t.seen, func(m progress) bool { return slices.Contains(former, m.group.Keyspace) })
+	if !used || t.For(store.GroupID{Keyspace: group.Keyspace, Shard: group.Shard | givenUpBit}, store.Causal) != nil {
+		return
+	}
+	if t.For(group, store.ReadYourWrites) == nil {
+		_ = t.Wrote(group, copied) // a replica has encoded it
+	}
+	if reads && t.For(group, store.Monotonic) == nil {
+		_ = t.Read(group, copied)
+	}
+}
+
 // Unseen returns the part of d that Learn would add to the token.
 func (t *Token) Unseen(d Deps) Deps {
 	return d.where(func(c dependency) bool { return !t.hasPassed(c) })

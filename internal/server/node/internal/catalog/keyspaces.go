@@ -408,7 +408,7 @@ func decodeKeyspace(b []byte) (shard.Keyspace, error) {
 		return shard.Keyspace{}, err
 	}
 	k := shard.Keyspace{ID: r.Id, Name: r.Name, Groups: r.Groups, Replicas: int(r.Replicas), FirstRevision: r.FirstRevision, LeaderZone: r.LeaderZone, Quota: r.QuotaBytes}
-	k.ReadOnly, k.OriginID, k.FormerIDs = r.ReadOnly, r.OriginId, r.FormerIds
+	k.ReadOnly, k.OriginID, k.FormerIDs, k.Copied, k.WasCP = r.ReadOnly, r.OriginId, r.FormerIds, r.Copied, r.WasCp
 	if r.SourceId != 0 {
 		k.Migration = &shard.Migration{SourceID: r.SourceId, Coordinator: r.Coordinator, SourcePaused: r.SourcePaused}
 	}
@@ -432,7 +432,7 @@ func decodeKeyspace(b []byte) (shard.Keyspace, error) {
 func encodeKeyspace(k shard.Keyspace) ([]byte, error) {
 	r := &logpb.CatalogKeyspace{
 		Id: k.ID, Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: uint32(k.Replicas), FirstRevision: k.FirstRevision,
-		LeaderZone: k.LeaderZone, QuotaBytes: k.Quota, ReadOnly: k.ReadOnly, OriginId: k.OriginID, FormerIds: k.FormerIDs,
+		LeaderZone: k.LeaderZone, QuotaBytes: k.Quota, ReadOnly: k.ReadOnly, OriginId: k.OriginID, FormerIds: k.FormerIDs, Copied: k.Copied, WasCp: k.WasCP,
 	}
 	if m := k.Migration; m != nil {
 		r.SourceId, r.Coordinator, r.SourcePaused = m.SourceID, m.Coordinator, m.SourcePaused

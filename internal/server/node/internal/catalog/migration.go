@@ -80,7 +80,7 @@ func PlanMigration(t shard.Topology, from shard.Keyspace, mode store.Mode, group
 
 // inherit returns a copy with the name and the settings of its source.
 func inherit(k, source shard.Keyspace) shard.Keyspace {
-	k.Name, k.OriginID, k.Migration = source.Name, source.Origin(), nil
+	k.Name, k.OriginID, k.Migration, k.WasCP = source.Name, source.Origin(), nil, source.WasCP || source.Mode == store.CP
 	k.Replicas, k.Quota, k.ReadOnly = source.Replicas, source.Quota, source.ReadOnly
 	k.FormerIDs = append([]uint64{source.ID}, source.FormerIDs[:min(len(source.FormerIDs), maxFormerIDs-1)]...)
 	if k.Mode == source.Mode {

@@ -144,6 +144,9 @@ func (j *job) pauseAndSwitch(ctx context.Context, c *copier) error {
 	if err != nil {
 		return err
 	}
+	for _, t := range c.targets {
+		j.target.Copied = append(j.target.Copied, t.entry)
+	}
 	j.switchSent = true
 	return j.cfg.Catalog.Switch(ctx, j.source, j.target, j.topology.Revision)
 }
