@@ -91,6 +91,7 @@ func eachRoute(t *testing.T, rules []link.Rule, f func(t *testing.T, m *localclu
 }
 
 func TestDefaultClientWorksBehindANarrowLink(t *testing.T) {
+	linktest.Large(t)
 	eachRoute(t, narrow, func(t *testing.T, _ *localcluster.Memory, ks *client.Keyspace) {
 		ctx, size := t.Context(), store.MaxValue
 		sentOnce(t, "a put", size, func() error { return errorOf(ks.Put(ctx, "k", largestValue)) })
@@ -100,6 +101,7 @@ func TestDefaultClientWorksBehindANarrowLink(t *testing.T) {
 }
 
 func TestCallsWaitBehindATransfer(t *testing.T) {
+	linktest.Large(t)
 	eachRoute(t, narrow, func(t *testing.T, _ *localcluster.Memory, ks *client.Keyspace) {
 		ctx := t.Context()
 		putKeys(t, ks, 1, slowValue)
@@ -172,6 +174,7 @@ func TestClientReplacesSilentConnections(t *testing.T) {
 }
 
 func TestWatchAndMirrorCatchUpBehindANarrowLink(t *testing.T) {
+	linktest.Large(t)
 	eachRoute(t, narrow, func(t *testing.T, m *localcluster.Memory, ks *client.Keyspace) {
 		ctx, writer := t.Context(), join(t, m, "").Keyspace(ks.Name())
 		watch, err := ks.Watch(ctx, store.WatchQuery{All: true})
@@ -217,6 +220,7 @@ func TestScanOfSeveralGroupsKeepsItsViewsOnANarrowLink(t *testing.T) {
 }
 
 func TestLargeTopologyArrivesOverANarrowLink(t *testing.T) {
+	linktest.Large(t)
 	whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
 		admin := join(t, m, "")
 		for i := range 32 {
@@ -253,6 +257,7 @@ func TestSnapshotTakesAsLongAsItAdvances(t *testing.T) {
 }
 
 func TestDefaultCallsWaitForSlowReplication(t *testing.T) {
+	linktest.Large(t)
 	eachRoute(t, nil, func(t *testing.T, m *localcluster.Memory, ks *client.Keyspace) {
 		ctx := t.Context()
 		if ks.Name() == "ap" {
@@ -267,6 +272,7 @@ func TestDefaultCallsWaitForSlowReplication(t *testing.T) {
 }
 
 func TestDefaultCallsAndLocksWorkOnSlowDisks(t *testing.T) {
+	linktest.Large(t)
 	eachRoute(t, nil, func(t *testing.T, m *localcluster.Memory, ks *client.Keyspace) {
 		ctx := t.Context()
 		time.Sleep(3 * time.Second) // the groups elect their leaders
@@ -295,6 +301,7 @@ func TestDefaultCallsAndLocksWorkOnSlowDisks(t *testing.T) {
 }
 
 func TestLargeWriteInAMinorityFailsWithinTheDefaultTimeout(t *testing.T) {
+	linktest.Large(t)
 	eachRoute(t, nil, func(t *testing.T, m *localcluster.Memory, ks *client.Keyspace) {
 		ctx := t.Context()
 		if ks.Name() == "ap" {

@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/store"
 )
@@ -55,6 +56,7 @@ func (n *remoteNode) limit(uplink int64, delay time.Duration) {
 }
 
 func TestSmallCallsPassBulkTraffic(t *testing.T) {
+	linktest.Large(t)
 	for _, c := range []struct {
 		op            string
 		size, callers int

@@ -44,20 +44,22 @@ type loadCase struct {
 	w      store.W
 	groups uint32
 	at     string
+	// quick is the one factor of overload that is tried outside long runs, or 0.
+	quick int
 }
 
 var loadCases = []loadCase{
-	{call: "put", bottleneck: "links", size: 4000, clients: 20, capacity: 250},
-	{call: "put", bottleneck: "links", size: 200_000, clients: 10, capacity: 5},
-	{call: "put", bottleneck: "disk", size: 16, clients: 1, capacity: 900},
+	{call: "put", bottleneck: "links", size: 4000, clients: 20, capacity: 250, quick: 2},
+	{call: "put", bottleneck: "links", size: 200_000, clients: 10, capacity: 5, quick: 5},
+	{call: "put", bottleneck: "disk", size: 16, clients: 1, capacity: 900, quick: 2},
 	{call: "put", bottleneck: "uplink", size: 100_000, clients: 1, capacity: 10},
 	{call: "put", bottleneck: "uplink", size: 2000, clients: 1, capacity: 480},
-	{call: "put", bottleneck: "uplink", size: 100_000, clients: 1, capacity: 10, groups: 6},
+	{call: "put", bottleneck: "uplink", size: 100_000, clients: 1, capacity: 10, groups: 6, quick: 10},
 	{call: "put", bottleneck: "uplink", size: 100_000, clients: 1, capacity: 10, at: "n2"},
-	{call: "put", bottleneck: "links", size: 100_000, clients: 10, capacity: 10, at: "n2"},
+	{call: "put", bottleneck: "links", size: 100_000, clients: 10, capacity: 10, at: "n2", quick: 5},
 	{call: "put", bottleneck: "node-uplink", size: 50_000, clients: 3, capacity: 30, groups: 6},
 	{call: "txn", bottleneck: "links", size: 100_000, clients: 3, capacity: 10},
-	{call: "get", bottleneck: "downlink", size: 200_000, clients: 1, capacity: 5},
+	{call: "get", bottleneck: "downlink", size: 200_000, clients: 1, capacity: 5, quick: 5},
 	{call: "get", bottleneck: "downlink", size: 100_000, clients: 5, capacity: 10},
 	{call: "get", bottleneck: "downlink", size: 4000, clients: 1, capacity: 240},
 	{call: "get", bottleneck: "downlink", size: 100_000, clients: 1, capacity: 10, at: "n2"},
@@ -65,7 +67,7 @@ var loadCases = []loadCase{
 	{call: "scan", bottleneck: "downlink", size: 10_000, clients: 1, capacity: 10},
 	{call: "put", bottleneck: "uplink", size: 100_000, clients: 1, capacity: 10, mode: store.AP},
 	{call: "put", bottleneck: "disk", size: 16, clients: 1, capacity: 690, mode: store.AP},
-	{call: "put", bottleneck: "links", size: 100_000, clients: 1, capacity: 10, mode: store.AP, w: store.WMajority},
+	{call: "put", bottleneck: "links", size: 100_000, clients: 1, capacity: 10, mode: store.AP, w: store.WMajority, quick: 2},
 	{call: "put", bottleneck: "links", size: 4000, clients: 10, capacity: 240, mode: store.AP, w: store.WMajority, at: "n2"},
 	{call: "put", bottleneck: "disk", size: 16, clients: 1, capacity: 240, mode: store.AP, w: store.WMajority},
 	{call: "get", bottleneck: "downlink", size: 100_000, clients: 1, capacity: 10, mode: store.AP},
@@ -75,22 +77,14 @@ func (c loadCase) String() string {
 	return fmt.Sprintf("%v-%s,%s,size=%d,clients=%d,w=%v,groups=%d,at=%s", cmp.Or(c.mode, store.CP), c.call, c.bottleneck, c.size, c.clients, c.w, c.groups, c.at)
 }
 
-// quickFactor returns the index of the one factor that case i has outside long runs. Many calls take much CPU time.
-func (c loadCase) quickFactor(i int) int {
-	if c.capacity > 100 {
-		return 0
-	}
-	return i % 3
-}
-
 // The goal of ADR 0019 holds for each kind of call and bottleneck, both with the default timeout and with a fixed one.
 func TestOverloadKeepsThroughputAtCapacity(t *testing.T) {
 	linktest.Large(t)
 	for i, c := range loadCases {
-		for j, factor := range []int{2, 5, 10} {
+		for _, factor := range []int{2, 5, 10} {
 			for k, timeout := range []time.Duration{0, 2 * time.Second} {
 				t.Run(fmt.Sprintf("%v/%dx/%v", c, factor, timeout), func(t *testing.T) {
-					if j != c.quickFactor(i) || k != i%2 {
+					if factor != c.quick || k != i%2 {
 						linktest.Long(t)
 					}
 					linktest.Bubble(t, func(t *testing.T) { startLoaded(t, c, timeout).checkOverload(factor) })
@@ -104,7 +98,7 @@ func TestLoadBelowCapacityIsNotRejected(t *testing.T) {
 	linktest.Large(t)
 	for i, c := range loadCases {
 		t.Run(c.String(), func(t *testing.T) {
-			if i >= 4 {
+			if i != 1 && i != 2 { // one link and one disk
 				linktest.Long(t)
 			}
 			linktest.Bubble(t, func(t *testing.T) {
@@ -136,6 +130,7 @@ func TestLoadNearCapacityRecoversFromAnOutage(t *testing.T) {
 
 // The queue lasts longer than the TTL of the locks.
 func TestWritesWithLongTimeoutsQueueAndCostNoLock(t *testing.T) {
+	linktest.Large(t)
 	for _, at := range []string{"", "n2"} {
 		linktest.Bubble(t, func(t *testing.T) {
 			l := startLoaded(t, loadCase{call: "put", bottleneck: "links", size: 4000, clients: 1, capacity: 250, at: at}, time.Minute)

@@ -146,6 +146,7 @@ func TestAPReplicaCatchesUpBehindNarrowUplinks(t *testing.T) {
 }
 
 func TestAPCallsWithTheLargestValuePassNarrowUplinks(t *testing.T) {
+	linktest.Large(t)
 	for name, test := range map[string]func(*apCluster){
 		"majority writes": func(a *apCluster) {
 			a.faults(narrowUplinks)

@@ -84,6 +84,7 @@ func keepsLeading(t *testing.T, m *member) func() {
 }
 
 func TestLargestValueIsSentOnceOnSlowHardware(t *testing.T) {
+	linktest.Large(t)
 	const once = store.MaxValue / narrowest * time.Second
 	for name, tt := range map[string]struct {
 		rule     link.Rule
