@@ -181,9 +181,17 @@ func writePEM(path, kind string, blocks ...[]byte) error {
 	return writeFile(path, text)
 }
 
-// writeFile replaces a file. Only the user may read it.
+// writeFile replaces a file. Only its owner may read a new one, so it gets the owner of the key beside it.
 func writeFile(path string, text []byte) error {
-	if err := atomicfile.WriteFile(path, text, 0o600); err != nil {
+	err := atomicfile.Write(path, 0o600, func(f *os.File) error {
+		old, absent := os.Lstat(path)
+		if key, err := os.Stat(filepath.Join(filepath.Dir(path), KeyFile)); err == nil && (absent != nil || !old.Mode().IsRegular()) {
+			atomicfile.CopyOwner(f, key)
+		}
+		_, err := f.Write(text)
+		return err
+	})
+	if err != nil {
 		return unwritable(path, err)
 	}
 	return nil

@@ -21,7 +21,11 @@ import (
 var mark = []byte("\ufeff")
 
 func unreadable(path string, err error) error {
-	return &store.Error{Code: store.Invalid, Msg: path + " cannot be read", Cause: err, Try: "kvctl cert node or kvctl cert client, which write all files"}
+	try := "kvctl cert node or kvctl cert client, which write all files"
+	if os.IsPermission(err) {
+		try = "make this process's user the owner of " + filepath.Dir(path) + " and its files"
+	}
+	return &store.Error{Code: store.Invalid, Msg: path + " cannot be read", Cause: err, Try: try}
 }
 
 // blocks returns the PEM blocks of a file.

@@ -11,7 +11,7 @@ import (
 )
 
 // WriteFile is os.WriteFile, except that a reader sees the old content or the new one,
-// also after a crash. A file that exists keeps its permissions.
+// also after a crash. A file that exists keeps its permissions and, if possible, its owner.
 //
 // The data is written to a temporary file in the same directory and synced before it
 // is renamed. If WriteFile fails, the old file is unchanged and the temporary one removed.
@@ -38,6 +38,7 @@ func Write(path string, perm fs.FileMode, fill func(*os.File) error) error {
 		return err
 	}
 	if exists {
+		CopyOwner(tmp, old)
 		err = tmp.Chmod(perm) // the umask may have taken some away
 	}
 	if err == nil {

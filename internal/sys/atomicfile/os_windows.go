@@ -20,3 +20,6 @@ func rename(from, to string) error {
 		time.Sleep(wait)
 	}
 }
+
+// CopyOwner does nothing on Windows, where a file inherits access from its directory.
+func CopyOwner(*os.File, os.FileInfo) {}

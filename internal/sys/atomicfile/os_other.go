@@ -1,0 +1,17 @@
+//go:build !windows
+
+package atomicfile
+
+import (
+	"os"
+	"syscall"
+)
+
+func rename(from, to string) error { return os.Rename(from, to) }
+
+// CopyOwner gives f the user and the group of another file, if the process is permitted to.
+func CopyOwner(f *os.File, from os.FileInfo) {
+	if s, ok := from.Sys().(*syscall.Stat_t); ok {
+		_ = f.Chown(int(s.Uid), int(s.Gid)) // only root may give a file away
+	}
+}
