@@ -62,3 +62,12 @@ func TestIgnoredFlagOnlyWarns(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryCommandAcceptsYes(t *testing.T) {
+	a, _, _ := quiet(nil)
+	walk(a.root(), func(cmd *cobra.Command) {
+		if err := cmd.ParseFlags([]string{"--yes"}); err != nil {
+			t.Errorf("%s: %v", cmd.CommandPath(), err)
+		}
+	})
+}

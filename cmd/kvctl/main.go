@@ -119,6 +119,8 @@ func (a *app) root() *cobra.Command {
 	}
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
 	root.PersistentFlags().StringVarP(&a.ui.Output, "output", "o", a.ui.Output, "table or json")
+	root.PersistentFlags().Bool("yes", false, "do not ask for confirmation") // commands that ask define their own
+	root.PersistentFlags().Lookup("yes").Hidden = true
 	a.target.AddFlags(root)
 	root.SetFlagErrorFunc(flagError)
 	cli.Complete(root, "output", "table", "json")

@@ -144,7 +144,9 @@ func (cs *Commands) alterInPlace(ctx context.Context, c localcluster.Cluster, r 
 	}
 	k, err := protocol.FromKeyspace(resp.GetKeyspace())
 	if err == nil && r.Replicas > 0 { // the other settings may be changed while nodes are down
-		err = target.AwaitServing(ctx, c, k)
+		if err = target.AwaitServing(ctx, c, k); err == nil {
+			cs.warnOfMissingReplicas(context.WithoutCancel(ctx), c, k)
+		}
 	}
 	if err != nil {
 		return err

@@ -285,6 +285,7 @@ type removedJSON struct {
 // ClusterRemove returns the command kvctl cluster remove.
 func (cs *Commands) ClusterRemove() *cobra.Command {
 	var dead, cancel bool
+	var consent *cli.Confirmation
 	var patience time.Duration
 	cmd := &cobra.Command{
 		Use: "remove NODE [--dead] | [NODE] --cancel", Short: "remove a node permanently", Args: cli.RangeArgs(0, 1),
@@ -303,6 +304,11 @@ func (cs *Commands) ClusterRemove() *cobra.Command {
 			if len(args) == 0 && !cancel {
 				return cli.Invalid("a node must be given", "kvctl cluster remove n2")
 			}
+			if dead && cli.IsTerminal(cs.ui.In) && cli.IsTerminal(cs.ui.Err) { // scripts for earlier releases do not pass --yes
+				if err := consent.Ask(cmd.Context(), "remove "+args[0]+" permanently, and lose the ap writes that only it holds?"); err != nil {
+					return err
+				}
+			}
 			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
 				if cancel {
 					return cs.cancelRemoval(ctx, c, strings.Join(args, ""))
@@ -316,6 +322,8 @@ func (cs *Commands) ClusterRemove() *cobra.Command {
 			})
 		},
 	}
+	consent = cs.ui.AllowConfirmation(cmd)
+	cmd.Flags().Lookup("yes").Usage = "do not ask before --dead on a terminal"
 	cmd.Flags().BoolVar(&dead, "dead", false, "the node is lost and will not come back")
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "cancel a removal that is in progress, and keep the node")
 	cmd.Flags().DurationVar(&patience, "timeout", 2*time.Minute, "how long to wait; the removal continues after that")

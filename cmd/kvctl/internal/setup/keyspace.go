@@ -138,6 +138,7 @@ func (cs *Commands) createCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				cs.warnOfMissingReplicas(cmd.Context(), c, k)
 				return cs.ui.Show(keyspaceOf(k), func() { cs.created(k) })
 			})
 		},
@@ -157,6 +158,12 @@ func (cs *Commands) createCommand() *cobra.Command {
 	cli.Complete(cmd, "durability", store.DurabilityNames...)
 	f.DurationVar(&patience, "timeout", 20*time.Second, "how long to wait until every group is ready; the default restarts after each progress")
 	return cmd
+}
+
+func (cs *Commands) warnOfMissingReplicas(ctx context.Context, c localcluster.Cluster, k shard.Keyspace) {
+	if nodes, _ := target.NotReady(target.ReportedState(ctx, c), k); len(nodes) > 0 {
+		cs.ui.Progress("warning: %s is not ready yet on %s, so it tolerates fewer failures; see kvctl doctor", k.Name, format.List(nodes))
+	}
 }
 
 // checkCreate validates the name, the mode and the counts, and sets the counts in r. The catalog

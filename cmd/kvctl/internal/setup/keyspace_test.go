@@ -7,6 +7,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/store"
@@ -84,4 +85,34 @@ func TestQuotaFlagAndSizes(t *testing.T) {
 		}
 		want("show ks", "? - GROUP NODES SIZE")
 	})
+}
+
+func TestCreateWhileOneNodeIsUnreachable(t *testing.T) {
+	for _, fault := range []string{"killed", "partitioned"} {
+		t.Run(fault, func(t *testing.T) {
+			withKeyspace(t, func(t *testing.T, c *localcluster.Memory) {
+				ctx := t.Context()
+				expect(ctx, t, c, "create healthy --mode ap", "", "!warning")
+				// The catalog keeps its leader, so that no request has an unknown outcome.
+				node := "n3"
+				for _, r := range target.ReportedState(ctx, c).Nodes[2].Status.GetReplicas() {
+					if r.GetKeyspace() == store.CatalogName && r.GetLeader() == node {
+						node = "n2"
+					}
+				}
+				err := c.SetFaults(ctx, link.Isolate(node, c.Nodes()))
+				if err == nil && fault == "killed" {
+					err = c.Kill(ctx, node)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				expect(ctx, t, c, "create sole --mode cp --groups 3 --replicas 1", "", "!warning") // gossip still lists the node
+				expect(ctx, t, c, "show sole", "", "!"+node)
+				for _, mode := range []string{"cp", "ap"} {
+					expect(ctx, t, c, "create "+mode+" --groups 3 --mode "+mode, "", "warning: "+mode+" is not ready yet on "+node+",")
+				}
+			})
+		})
+	}
 }

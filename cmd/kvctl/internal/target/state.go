@@ -205,9 +205,6 @@ func OnAnyNode(ctx context.Context, c localcluster.Cluster, ask func(kvpb.AdminC
 // majorityFirst returns the nodes that respond, beginning with those that know a leader of the catalog. A node in
 // the minority of a partition would retry a change of the catalog until the deadline.
 func majorityFirst(s clusterstate.State) []string {
-	servesCatalog := func(r *kvpb.ReplicaStatus) bool {
-		return r.GetKeyspace() == store.CatalogName && clusterstate.Serves(r)
-	}
 	var majority, others []string
 	for _, n := range s.Nodes {
 		switch {
@@ -249,7 +246,7 @@ func CallAny[Q, R any](ctx context.Context, c localcluster.Cluster, method Admin
 	return response, err
 }
 
-// CreateKeyspace creates a keyspace and waits until every member of every group serves it.
+// CreateKeyspace creates a keyspace and waits as AwaitServing does.
 func CreateKeyspace(ctx context.Context, c localcluster.Cluster, r *kvpb.CreateKeyspaceRequest) (shard.Keyspace, error) {
 	made, err := CallAny(ctx, c, kvpb.AdminClient.CreateKeyspace, r)
 	if err != nil {
@@ -262,21 +259,26 @@ func CreateKeyspace(ctx context.Context, c localcluster.Cluster, r *kvpb.CreateK
 	return k, AwaitServing(ctx, c, k)
 }
 
-// AwaitServing waits until every member of every group serves the keyspace. If ctx ends first, it
-// returns NotReplicated with the nodes that are not ready. Progress renews a soft deadline.
+// AwaitServing waits until every member of every group serves the keyspace. Once all groups serve, it waits only
+// briefly for nodes that are down or partitioned. If ctx ends first, it returns NotReplicated with the nodes
+// that are not ready. Progress renews a soft deadline.
 func AwaitServing(ctx context.Context, c localcluster.Cluster, k shard.Keyspace) error {
 	var waiting []string
-	most := -1
+	most, advanced, usable := -1, time.Now(), false
 	for range sleep.Ticks(ctx, 50*time.Millisecond) {
 		// A poll has its own timeout. If ctx interrupted it, healthy nodes would count as not ready.
 		var steps int
-		if waiting, steps = notReady(ReportedState(context.WithoutCancel(ctx), c), k); len(waiting) == 0 {
-			return nil
-		}
-		if steps > most {
-			most = steps
+		s := ReportedState(context.WithoutCancel(ctx), c)
+		if waiting, steps = NotReady(s, k); steps > most {
+			most, advanced = steps, time.Now()
 			deadline.Renew(ctx)
 		}
+		if usable = servesWithout(s, k, waiting); len(waiting) == 0 || usable && time.Since(advanced) > 2*StatusTimeout {
+			break
+		}
+	}
+	if usable {
+		return nil
 	}
 	return &store.Error{
 		Code: store.NotReplicated, Keyspace: k.Name, Cause: context.Cause(ctx),
@@ -284,9 +286,22 @@ func AwaitServing(ctx context.Context, c localcluster.Cluster, k shard.Keyspace)
 	}
 }
 
-// notReady returns the nodes that do not yet serve all of their groups of the keyspace.
+// servesWithout reports whether all waiting nodes lack the catalog's majority, and each group serves on another node.
+func servesWithout(s clusterstate.State, k shard.Keyspace, waiting []string) bool {
+	return !slices.ContainsFunc(s.Nodes, func(n clusterstate.Node) bool {
+		return slices.Contains(waiting, n.ID) && slices.ContainsFunc(n.Status.GetReplicas(), servesCatalog)
+	}) && !slices.ContainsFunc(k.Placement, func(members []string) bool {
+		return !slices.ContainsFunc(members, func(node string) bool { return !slices.Contains(waiting, node) })
+	})
+}
+
+func servesCatalog(r *kvpb.ReplicaStatus) bool {
+	return r.GetKeyspace() == store.CatalogName && clusterstate.Serves(r)
+}
+
+// NotReady returns the nodes that do not yet serve all of their groups of the keyspace.
 // steps grows with each replica that opens or begins to serve.
-func notReady(s clusterstate.State, k shard.Keyspace) (waiting []string, steps int) {
+func NotReady(s clusterstate.State, k shard.Keyspace) (waiting []string, steps int) {
 	for _, n := range s.Nodes {
 		holds, serves := 0, 0
 		for _, members := range k.Placement {

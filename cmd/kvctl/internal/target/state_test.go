@@ -57,6 +57,7 @@ func TestAwaitServingNamesOnlyTheNodesThatAreNotReady(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		k, _ := CreateKeyspace(ctx, c, &kvpb.CreateKeyspaceRequest{Name: "k", Mode: "ap"})
+		k.Placement = append(k.Placement, []string{"n3"})                                                  // a group that cannot serve without n3
 		for limit := 10 * time.Millisecond; limit < 300*time.Millisecond; limit += 10 * time.Millisecond { // some expire during a poll
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			err := AwaitServing(ctx, c, k)

@@ -5,6 +5,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -211,16 +212,18 @@ func (a *Server) CreateKeyspace(ctx context.Context, r *kvpb.CreateKeyspaceReque
 	return &kvpb.CreateKeyspaceResponse{Keyspace: protocol.ToKeyspace(k)}, nil
 }
 
-// unfitNodes returns the nodes that are down or have no room on their disks. A node is down if gossip does
-// not list it and it does not answer. Gossip alone would miss a node that has just started.
+// unfitNodes returns the nodes that do not respond or have no free space. A silent node that gossip lists may be
+// slow or may have just failed, so it is asked again with a longer timeout.
 func (a *Server) unfitNodes(ctx context.Context) (unfit []string) {
 	alive := a.cfg.Peers.Local().GetMembers()
 	nodes := a.livingNodes()
-	answers := a.cfg.Peers.Statuses(ctx, nodes)
+	answers, patient := a.cfg.Peers.Statuses(ctx, nodes), a.cfg.Peers
+	patient.Slack += 3 * peers.Timeout
+	late := patient.Statuses(ctx, slices.DeleteFunc(slices.Clone(nodes), func(node string) bool {
+		return answers[node] != nil || !slices.ContainsFunc(alive, func(m *kvpb.Member) bool { return m.GetName() == node })
+	}))
 	for _, node := range nodes {
-		listed := slices.ContainsFunc(alive, func(m *kvpb.Member) bool { return m.GetName() == node })
-		disk := answers[node].GetDisk()
-		if answers[node] == nil && !listed || disk != nil && disk.GetRoom() == 0 {
+		if s := cmp.Or(answers[node], late[node]); s == nil || s.GetDisk() != nil && s.GetDisk().GetRoom() == 0 {
 			unfit = append(unfit, node)
 		}
 	}
