@@ -12,6 +12,18 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} is unreachable"
+      - alert: MemberMissing
+        # The other nodes report it, so it needs no target. Partitioned nodes, which see fewer members, are ignored.
+        expr: |
+          max by (job, peer) (
+            kv_node_member_missing
+              unless on (job, instance) (kv_node_members < on (job) group_left () max by (job) (kv_node_members))
+          ) == 1
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.peer }} is missing from {{ $labels.job }}, but still counts toward its quorum"
+          description: "Start the node. If it is permanently lost or was scaled away, run kvctl cluster remove with --dead."
       - alert: NodeNotReady
         expr: kv_node_ready == 0
         for: 2m

@@ -37,6 +37,17 @@ var alertCases = []alertCase{
 			up 1x5 0 1x20
 			kv_node_ready 1x5 stale 1x20`,
 	},
+	{
+		alert: "MemberMissing", labels: `peer="n3"`,
+		broken: `
+			kv_node_members 2x20
+			kv_node_member_missing{peer="n3"} 1x20`,
+		healthy: `
+			kv_node_members 1x20
+			kv_node_members{instance="n2"} 4x20
+			kv_node_member_missing{peer="n2"} 1x20
+			kv_node_member_missing{instance="n2",peer="n3"} 1x3 stale`, // n1 is partitioned, and n3 restarts
+	},
 	{alert: "NodeNotReady", labels: ofN1, broken: `kv_node_ready 0x20`, healthy: `kv_node_ready 0 0 1x20`},
 	{
 		alert: "ClustersShareJob",

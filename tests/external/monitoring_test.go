@@ -198,6 +198,7 @@ func TestAlertsAndDashboardOnRecordedMetrics(t *testing.T) {
 	testRules(t, scrapeInterval, input, append(dashboardTests(t),
 		queryTest{`last_over_time(ALERTS{alertstate="firing",job!="dialkv-broken"}[1h])`, "7m", nil},
 		queryTest{`ALERTS{job!="dialkv-broken"}`, "7m", nil}, // none is pending
+		queryTest{`group by (peer) (ALERTS{alertname="MemberMissing",job="dialkv-broken"})`, "3m", ones(`peer="n2"`, `peer="n3"`)},
 		queryTest{`count by (alertname) (ALERTS{alertstate="firing",job="dialkv-broken"})`, "3m", []sample{
 			{`{alertname="NodeDown"}`, 2},
 			{`{alertname="NodeNotReady"}`, 1},

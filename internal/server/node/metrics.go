@@ -198,6 +198,7 @@ var (
 	stalledMetric  = telemetry.Define("gauge", "kv_node_ap_stalled_seconds", "Time without receiving any missing write from the peer; absent if it is unreachable.", "keyspace", "group", "peer")
 	followerMetric = telemetry.Define("gauge", "kv_node_raft_peer_stalled_seconds", "Time without progress of replication from the leader to the peer.", "keyspace", "group", "peer")
 	lostMetric     = telemetry.Define("gauge", "kv_node_group_lost", "1 if a group has no live replica or its recovery is unfinished; otherwise absent.", perGroup...)
+	missingMetric  = telemetry.Define("gauge", "kv_node_member_missing", "1 if gossip does not list a member of the cluster as alive; otherwise absent.", "peer")
 	sizeMetric     = telemetry.Define("gauge", "kv_node_group_bytes", "Current keys and values in the replica, without logs and history.", perGroup...)
 	fsyncsMetric   = telemetry.Define("histogram", "kv_node_fsync_seconds", "Write-ahead log fsync latency.")
 )
@@ -287,11 +288,16 @@ func (n *Node) collectKeyspaces(out telemetry.Scrape) {
 	}
 }
 
-// collectLost puts the first maxGroups lost groups. It asks nobody, so it relies on gossip.
+// collectLost puts the missing members and the first maxGroups lost groups. It asks nobody, so it relies on gossip.
 func (n *Node) collectLost(out telemetry.Scrape) {
 	alive, lost := make(map[string]bool), 0
 	for _, m := range n.members.List() {
 		alive[m.Name] = true
+	}
+	for _, member := range n.catalog.Topology().Nodes {
+		if !alive[member.Name] {
+			out.Put(missingMetric, 1, member.Name)
+		}
 	}
 	for _, k := range n.catalog.Topology().Keyspaces {
 		for s := uint32(0); s < k.Groups && lost < maxGroups; s++ {
