@@ -47,6 +47,29 @@ func TestDocsLinksResolve(t *testing.T) {
 	}
 }
 
+func TestDocsOfAReleaseLinkOnlyToShippedFiles(t *testing.T) {
+	_, texts, _ := strings.Cut(read(t, filepath.Join(root, "tools", "dist", "release.go")), "var texts = ")
+	texts, _, _ = strings.Cut(texts, "}")
+	shipped := func(file string) bool {
+		name, _ := filepath.Rel(root, file)
+		for name != "." && !strings.Contains(texts, `"`+filepath.ToSlash(name)+`"`) {
+			name = filepath.Dir(name)
+		}
+		return name != "."
+	}
+	if !shipped(filepath.Join(root, "docs")) {
+		t.Fatalf("a release has only %s", texts)
+	}
+	for _, page := range markdownFiles(t) {
+		for _, m := range links.FindAllStringSubmatch(fences.ReplaceAllString(read(t, page), ""), -1) {
+			file, _, _ := strings.Cut(m[1], "#")
+			if shipped(page) && file != "" && !strings.Contains(file, ":") && !shipped(filepath.Join(filepath.Dir(page), file)) {
+				t.Errorf("%s links to %s, which tools/dist does not ship", page, file)
+			}
+		}
+	}
+}
+
 // sourcePath matches a file or folder of the repository in a code span.
 var sourcePath = regexp.MustCompile("`((?:client|cmd|internal|jepsen-lite|proto|store|tests|web)/[a-z0-9_/.-]+)`")
 

@@ -88,8 +88,12 @@ func (r release) build(ctx context.Context, dir, target string) ([]string, error
 	return []string{filepath.Join(dir, "kvctl"+suffix), filepath.Join(dir, "kvnode"+suffix)}, nil
 }
 
-// texts are the files and directories of the repository that every archive has.
-var texts = []string{"LICENSE", "NOTICE", "README.md", "CHANGELOG.md", "SECURITY.md", "docs", "deploy", "proto"}
+// texts are the files and directories of the repository that every archive has, including all that their links lead to.
+var texts = []string{
+	"LICENSE", "NOTICE", "README.md", "CHANGELOG.md", "SECURITY.md", "docs", "deploy", "proto", "examples", "internal/teaching/challenge/builtin",
+	"ARCHITECTURE.md", "bench/DESIGN.md", "client/DESIGN.md", "internal/link/DESIGN.md", "internal/server/node/DESIGN.md",
+	"jepsen-lite/DESIGN.md", "store/ap/DESIGN.md", "store/cp/DESIGN.md", "web/DESIGN.md",
+}
 
 // common returns the files that every archive has: texts, manual pages and completions. The latter
 // two are written to dir first.
