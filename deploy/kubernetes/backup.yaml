@@ -44,7 +44,7 @@ spec:
                 - name: POD
                   valueFrom: {fieldRef: {fieldPath: metadata.name}}
                 - {name: KV_SEEDS, value: "dialkv-0.dialkv:7400,dialkv-1.dialkv:7400,dialkv-2.dialkv:7400"}
-                # - {name: KV_CERTS, value: /etc/dialkv/certs} # if the nodes have --certs
+                # - {name: KV_CERTS, value: /etc/dialkv/certs} # if the nodes have certificates
               resources:
                 requests: {cpu: 200m, memory: 128Mi}
               securityContext: &restricted

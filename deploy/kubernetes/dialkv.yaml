@@ -1,12 +1,13 @@
 # Three nodes. first-start.yaml says how to create the cluster; later changes need only this file.
+# docs/kubernetes.md covers certificates, scaling and draining.
 #
 # A node that lost its volume is rejected under its old name, because it may have forgotten a vote.
 # To replace the node of the pod dialkv-1, change its id in the ConfigMap below to a name that was
 # never used, such as dialkv-1b. Then:
 #
-#   kvctl cluster remove dialkv-1 --dead
+#   kubectl exec dialkv-0 -- kvctl cluster remove dialkv-1 --dead
 #
-#   # Only with --certs. A certificate names the id, and the Secret keeps the name of the pod.
+#   # Only with KV_CERTS. A certificate names the id, and the Secret keeps the name of the pod.
 #   kvctl cert node dialkv-1b --ca ca --out dialkv-1b
 #   kubectl delete secret dialkv-1
 #   kubectl create secret generic dialkv-1 --from-file dialkv-1b
@@ -22,7 +23,7 @@ kind: ConfigMap
 metadata:
   name: dialkv
   labels: {app: dialkv}
-data: # a file for each pod
+data: # A file for each pod. For more than seven, add files here and Secrets to the volume certs.
   dialkv-0.yaml: |
     id: dialkv-0
     join: [dialkv-1.dialkv:7400, dialkv-2.dialkv:7400]
@@ -32,6 +33,18 @@ data: # a file for each pod
   dialkv-2.yaml: |
     id: dialkv-2
     join: [dialkv-0.dialkv:7400, dialkv-1.dialkv:7400]
+  dialkv-3.yaml: |
+    id: dialkv-3
+    join: [dialkv-0.dialkv:7400, dialkv-1.dialkv:7400, dialkv-2.dialkv:7400]
+  dialkv-4.yaml: |
+    id: dialkv-4
+    join: [dialkv-0.dialkv:7400, dialkv-1.dialkv:7400, dialkv-2.dialkv:7400]
+  dialkv-5.yaml: |
+    id: dialkv-5
+    join: [dialkv-0.dialkv:7400, dialkv-1.dialkv:7400, dialkv-2.dialkv:7400]
+  dialkv-6.yaml: |
+    id: dialkv-6
+    join: [dialkv-0.dialkv:7400, dialkv-1.dialkv:7400, dialkv-2.dialkv:7400]
 ---
 apiVersion: v1
 kind: Service
@@ -65,7 +78,7 @@ metadata:
   labels: {app: dialkv}
 spec:
   serviceName: dialkv
-  replicas: 3
+  replicas: 3 # before you lower it, run kvctl cluster remove
   podManagementPolicy: Parallel # after an outage no node is ready before a majority runs
   selector:
     matchLabels: {app: dialkv}
@@ -90,7 +103,7 @@ spec:
         - name: kvnode
           image: dialkv # of deploy/container/Containerfile, in your registry
           args:
-            - --config=/etc/dialkv/$(POD).yaml
+            - --config=/etc/dialkv/config/$(POD).yaml
             - --data=/var/lib/dialkv
             - --listen=:7400
             - --gossip=:7401
@@ -98,15 +111,16 @@ spec:
             - --advertise=$(POD).dialkv.$(NAMESPACE).svc
             - --expect=3
             - --memory=1Gi # as requested below; a limit should be higher, because it includes cached files
-            # Without --certs, anyone who can reach a pod can use the cluster. With it, --insecure means
+            # Without KV_CERTS, anyone who can reach a pod can use the cluster. With it, --insecure means
             # only that the probes and metrics do not use TLS.
             - --insecure
-            # - --certs=/etc/dialkv/$(POD)
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - {name: KV_SEEDS, value: "127.0.0.1:7400"} # for kubectl exec … kvctl
+            # - {name: KV_CERTS, value: /etc/dialkv/certs}
           ports:
             - {name: clients, containerPort: 7400}
             - {name: gossip, containerPort: 7401}
@@ -132,16 +146,21 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/dialkv}
-            - {name: config, mountPath: /etc/dialkv, readOnly: true}
+            - {name: config, mountPath: /etc/dialkv/config, readOnly: true}
+            # The container sees only its own key. Kubernetes does not update such mounts, and would empty
+            # a mounted directory when any of the Secrets changes, so each file has its own mount.
+            - {name: certs, mountPath: /etc/dialkv/certs/ca.crt, subPathExpr: $(POD)/ca.crt, readOnly: true}
+            - {name: certs, mountPath: /etc/dialkv/certs/tls.crt, subPathExpr: $(POD)/tls.crt, readOnly: true}
+            - {name: certs, mountPath: /etc/dialkv/certs/tls.key, subPathExpr: $(POD)/tls.key, readOnly: true}
+            - {name: certs, mountPath: /etc/dialkv/certs/gossip.key, subPathExpr: $(POD)/gossip.key, readOnly: true}
             - {name: tmp, mountPath: /tmp} # for kubectl exec -i … kvctl import, or backup restore
       volumes:
         - {name: tmp, emptyDir: {}}
         - name: config
+          configMap: {name: dialkv}
+        - name: certs
           projected:
             sources:
-              - configMap: {name: dialkv}
-              # For --certs. kvctl cert node dialkv-0 --ca ca --out dialkv-0 writes the files, and
-              # kubectl create secret generic dialkv-0 --from-file dialkv-0 makes the Secret.
               - secret:
                   name: dialkv-0
                   optional: true
@@ -166,6 +185,38 @@ spec:
                     - {key: tls.crt, path: dialkv-2/tls.crt}
                     - {key: tls.key, path: dialkv-2/tls.key}
                     - {key: gossip.key, path: dialkv-2/gossip.key}
+              - secret:
+                  name: dialkv-3
+                  optional: true
+                  items:
+                    - {key: ca.crt, path: dialkv-3/ca.crt}
+                    - {key: tls.crt, path: dialkv-3/tls.crt}
+                    - {key: tls.key, path: dialkv-3/tls.key}
+                    - {key: gossip.key, path: dialkv-3/gossip.key}
+              - secret:
+                  name: dialkv-4
+                  optional: true
+                  items:
+                    - {key: ca.crt, path: dialkv-4/ca.crt}
+                    - {key: tls.crt, path: dialkv-4/tls.crt}
+                    - {key: tls.key, path: dialkv-4/tls.key}
+                    - {key: gossip.key, path: dialkv-4/gossip.key}
+              - secret:
+                  name: dialkv-5
+                  optional: true
+                  items:
+                    - {key: ca.crt, path: dialkv-5/ca.crt}
+                    - {key: tls.crt, path: dialkv-5/tls.crt}
+                    - {key: tls.key, path: dialkv-5/tls.key}
+                    - {key: gossip.key, path: dialkv-5/gossip.key}
+              - secret:
+                  name: dialkv-6
+                  optional: true
+                  items:
+                    - {key: ca.crt, path: dialkv-6/ca.crt}
+                    - {key: tls.crt, path: dialkv-6/tls.crt}
+                    - {key: tls.key, path: dialkv-6/tls.key}
+                    - {key: gossip.key, path: dialkv-6/gossip.key}
   volumeClaimTemplates:
     - metadata:
         name: data

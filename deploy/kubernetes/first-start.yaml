@@ -37,7 +37,8 @@ spec:
         - --new-cluster
         - --admin=:7402
         - --insecure
-        # - --certs=/etc/dialkv/certs
+      env:
+        # - {name: KV_CERTS, value: /etc/dialkv/certs}
       ports:
         - {name: admin, containerPort: 7402}
       readinessProbe:

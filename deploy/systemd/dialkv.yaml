@@ -10,7 +10,7 @@ admin: 127.0.0.1:7402 # health and metrics
 
 # memory: 4GiB # the default is a quarter of the machine's, up to 2GiB
 
-certs: /etc/dialkv/certs # kvctl cert node n1 writes it; the user dialkv must own the files
+certs: /etc/dialkv/certs # kvctl cert node n1 writes it; the user dialkv must own it and its files
 
 # The other nodes. To bootstrap, start the first node once with new-cluster instead, and then restore join.
 # Without join, a node that has lost its data directory starts a second cluster.

@@ -86,7 +86,7 @@ func TestNodeNotifiesSystemdAndAnswersHealth(t *testing.T) {
 			t.Log(log.String())
 		}
 	}()
-	await("READY=1", "WATCHDOG=1")
+	await("READY=1", "WATCHDOG=1", "STATUS=ready")
 	var out strings.Builder
 	noEnv := func(string) string { return "" }
 	if err := nodeflags.Run(t.Context(), []string{"--health", "--admin", admin}, noEnv, &out, nodeflags.NewOutput(io.Discard), nil); err != nil || out.String() != "n1 is ready\n" {

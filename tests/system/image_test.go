@@ -56,8 +56,15 @@ func buildImage(t *testing.T) image {
 			check(err)
 		case "WORKDIR":
 			m.workdir = rest
-			check(os.MkdirAll(m.root+rest, 0o755))
-			check(os.Chown(m.root+rest, int(m.user.Uid), int(m.user.Gid)))
+		case "COPY": // builders disagree about the directories of WORKDIR
+			var uid, gid int
+			var file, dir string
+			if _, err := fmt.Sscanf(rest, "--chown=%d:%d %s %s", &uid, &gid, &file, &dir); err == nil {
+				_, err := os.Stat("../../" + file)
+				check(err)
+				check(os.MkdirAll(m.root+dir, 0o755))
+				check(os.Chown(m.root+dir, uid, gid))
+			}
 		}
 	}
 	return m

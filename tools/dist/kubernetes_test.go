@@ -23,7 +23,7 @@ func TestKubernetesKnowsEveryField(t *testing.T) {
 		}
 	}
 	decoder := json.NewSerializerWithOptions(json.DefaultMetaFactory, types, types, json.SerializerOptions{Yaml: true, Strict: true})
-	for name, objects := range map[string]int{"backup.yaml": 2, "dialkv.yaml": 4, "first-start.yaml": 2} {
+	for name, objects := range map[string]int{"backup.yaml": 2, "dialkv.yaml": 4, "first-start.yaml": 2, "recover.yaml": 1} {
 		text, err := os.ReadFile(filepath.Join("..", root, "deploy", "kubernetes", name))
 		if err != nil {
 			t.Fatal(err)

@@ -122,6 +122,14 @@ func TestServiceOfSystemdRestartsAfterAPanic(t *testing.T) {
 	}
 }
 
+func TestServiceOfSystemdDelaysRolloutsButNotTheBoot(t *testing.T) {
+	for _, setting := range []string{"Type=notify", "DefaultDependencies=no", "Conflicts=shutdown.target", "JobRunningTimeoutSec="} {
+		if !strings.Contains(read(t, "systemd/dialkv.service"), "\n"+setting) {
+			t.Errorf("the unit lacks %s", setting)
+		}
+	}
+}
+
 type podSpec struct {
 	Containers []struct {
 		Args         []string
@@ -130,6 +138,8 @@ type podSpec struct {
 }
 
 type mount struct {
+	Name     string
+	SubPath  string `yaml:"subPathExpr"`
 	Path     string `yaml:"mountPath"`
 	ReadOnly bool   `yaml:"readOnly"`
 }
@@ -160,8 +170,13 @@ func TestPodsOfKubernetesHaveValidSettings(t *testing.T) {
 				configs = o.Data
 			case "StatefulSet":
 				args = o.Spec.Template.Spec.Containers[0].Args
-				if mounts := o.Spec.Template.Spec.Containers[0].VolumeMounts; !slices.Contains(mounts, mount{Path: "/tmp"}) {
+				if mounts := o.Spec.Template.Spec.Containers[0].VolumeMounts; !slices.Contains(mounts, mount{Name: "tmp", Path: "/tmp"}) {
 					t.Errorf("kvctl cannot copy standard input to /tmp: the mounts are %+v", mounts)
+				}
+				for _, m := range o.Spec.Template.Spec.Containers[0].VolumeMounts {
+					if m.Name == "certs" && !strings.HasPrefix(m.SubPath, "$(POD)/") {
+						t.Errorf("%s exposes the keys of other pods", m.Path)
+					}
 				}
 			case "Pod":
 				if cfg := checkCommand(t, o.Spec.Containers[0].Args, nil); !cfg.NewCluster || cfg.Node != "dialkv-0" {
@@ -170,7 +185,7 @@ func TestPodsOfKubernetesHaveValidSettings(t *testing.T) {
 			}
 		}
 	}
-	if len(configs) != 3 || len(args) == 0 {
+	if len(configs) != 7 || len(args) == 0 {
 		t.Fatalf("the files are %v, the arguments %q", configs, args)
 	}
 	for name, text := range configs {
@@ -178,9 +193,12 @@ func TestPodsOfKubernetesHaveValidSettings(t *testing.T) {
 			t.Fatal(err)
 		}
 		pod := strings.TrimSuffix(name, ".yaml")
-		line := strings.NewReplacer("$(POD)", pod, "$(NAMESPACE)", "default", "/etc/dialkv", dir).Replace(strings.Join(args, "\n"))
+		if !strings.Contains(read(t, "kubernetes/dialkv.yaml"), "path: "+pod+"/tls.key") {
+			t.Errorf("%s gets no key", pod)
+		}
+		line := strings.NewReplacer("$(POD)", pod, "$(NAMESPACE)", "default", "/etc/dialkv/config", dir).Replace(strings.Join(args, "\n"))
 		cfg := checkCommand(t, strings.Split(line, "\n"), nil)
-		if cfg.Node != pod || len(cfg.Join) != 2 || cfg.Network.Advertise != pod+".dialkv.default.svc" {
+		if cfg.Node != pod || len(cfg.Join) < 2 || cfg.Network.Advertise != pod+".dialkv.default.svc" {
 			t.Errorf("%s: %+v", pod, cfg)
 		}
 	}

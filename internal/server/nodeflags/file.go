@@ -23,7 +23,10 @@ const tryPrintConfig = "kvnode --print-config, which prints all settings as such
 // notSettings are flags that say what kvnode does, so a file can't set them.
 var notSettings = []string{"config", "print-config", "health"}
 
-// setting is the value that a file gives a flag, as text. A list has a text for each element.
+// needValue are the settings whose key must have a value. Without join, for example, a node may start a second cluster.
+var needValue = []string{"id", "data", "join", "certs"}
+
+// setting is the value that a file gives a flag, as text. A list has a text for each element, and a key without a value has nil.
 type setting struct {
 	texts []string
 	line  int
@@ -40,7 +43,7 @@ func (f *flags) fromFile(name string) error {
 		return err
 	}
 	for flag, s := range settings {
-		if f.origins[flag] == "" {
+		if f.origins[flag] == "" && s.texts != nil {
 			f.origins[flag] = fmt.Sprintf("%s:%d", name, s.line)
 			err = errors.Join(err, assign(f.set.Lookup(flag), s.texts))
 		}
@@ -65,6 +68,9 @@ func settingsOf(name string, root *yaml.Node) (map[string]setting, error) {
 			return nil, badLine(name, key.Line, "--%s can't be set in a file", flag.Name)
 		case settings[flag.Name].line != 0:
 			return nil, badLine(name, key.Line, "%s is already set in line %d", flag.Name, settings[flag.Name].line)
+		case value.ShortTag() == "!!null" && !slices.Contains(needValue, flag.Name):
+			settings[flag.Name] = setting{line: key.Line}
+			continue
 		}
 		texts, ok := textsOf(value, flag)
 		if !ok {
@@ -97,7 +103,8 @@ func textsOf(n *yaml.Node, flag *pflag.Flag) ([]string, bool) {
 		}
 		return texts, n.Kind == yaml.SequenceNode
 	}
-	return []string{n.Value}, n.Kind == yaml.ScalarNode && slices.Contains(tagsOf(flag), n.ShortTag())
+	quoted := n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0 // templates quote values of any type
+	return []string{n.Value}, n.Kind == yaml.ScalarNode && (quoted || slices.Contains(tagsOf(flag), n.ShortTag()))
 }
 
 // tagsOf returns the YAML tags of the values that a flag accepts, if it is not a list.

@@ -82,6 +82,15 @@ func TestFileWithoutSettingsSetsNothing(t *testing.T) {
 	}
 }
 
+func TestFileAcceptsQuotedAndEmptyValues(t *testing.T) {
+	text := strings.NewReplacer("expect: 3", `expect: "3"`, "true", "'true'").Replace(threeNodes) + "zone:\nmemory: null\nhttp-hosts:\nlog-level: ~\n"
+	cfg, err := newFlags(io.Discard).parse([]string{"--config", write(t, text)}, none)
+	if err != nil || cfg.Zone != "" || cfg.Memory != 0 {
+		t.Fatalf("%+v, %v", cfg, err)
+	}
+	checkThreeNodes(t, cfg)
+}
+
 func TestFlagWinsOverEnvironmentWinsOverFile(t *testing.T) {
 	file := write(t, "id: n1\nzone: file\nraft-log: boltdb\njoin: [a:1, b:2]\ncerts: c\nexpect: 5\n")
 	env := map[string]string{"KV_CONFIG": file, "KV_ZONE": "environment", "KV_RAFT_LOG": "engine", "KV_JOIN": "c:3"}
@@ -113,7 +122,10 @@ func TestMistakeInAFileIsReportedWithItsLine(t *testing.T) {
 		"join: [a, 1]":                 "1: join must be a list",
 		"join: {a: b}":                 "1: join must be a list",
 		"expect: three":                "1: expect must be a number",
-		`expect: "3"`:                  "1: expect must be a number",
+		`expect: "three"`:              "1: expect is",
+		"join:":                        "1: join must be a list",
+		"certs:":                       "1: certs must be a text",
+		"zone:\nzone: a":               "2: zone is already set",
 		"expect: 9223372036854775808":  "1: expect is",
 		"insecure: yes":                "1: insecure must be true or false",
 		"election-timeout: 300":        "1: election-timeout must be a duration",

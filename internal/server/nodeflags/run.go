@@ -59,6 +59,7 @@ func Run(ctx context.Context, args []string, getenv func(string) string, stdout 
 	}
 	logSettings(cfg)
 	host.warnIfExceeded(cfg)
+	go reportStatus(ctx, cfg.Logger, n.Health)
 	go feedWatchdog(ctx, cfg.Logger, n.Health)
 	defer context.AfterFunc(ctx, func() { notify(cfg.Logger, daemon.SdNotifyStopping) })()
 	ended := make(chan struct{})

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"strings"
 	"time"
 
@@ -28,6 +29,24 @@ const healthTimeout = 5 * time.Second
 func notify(log *slog.Logger, state string) {
 	if _, err := daemon.SdNotify(false, state); err != nil {
 		log.Warn("systemd could not be notified", "state", state, "error", err)
+	}
+}
+
+// reportStatus keeps the line that systemctl status shows up to date, until ctx ends.
+func reportStatus(ctx context.Context, log *slog.Logger, health func() gateway.Health) {
+	if os.Getenv("NOTIFY_SOCKET") == "" {
+		return
+	}
+	last := ""
+	for range sleep.Ticks(ctx, time.Second) {
+		status := "ready"
+		if h := health(); !h.Ready {
+			status = "not ready: " + strings.ReplaceAll(strings.Join(h.Reasons, "; "), "\n", " ")
+		}
+		if status != last {
+			last = status
+			notify(log, fmt.Sprintf("STATUS=%.500s", status)) // systemd drops long messages
+		}
 	}
 }
 
