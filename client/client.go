@@ -35,6 +35,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net"
 	"slices"
@@ -58,6 +59,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/reach"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
@@ -95,7 +97,7 @@ type Config struct {
 	// Token identifies the client in place of a certificate, as kvctl user token prints it. Certs then
 	// needs only ca.crt, and TLS only RootCAs.
 	Token string
-	// Dial connects to a node; TCP if nil. For a seed the name is empty.
+	// Dial connects to a node; TCP if nil. For a seed the name is empty. With Dial, seeds do not forward.
 	Dial func(ctx context.Context, name, addr string) (net.Conn, error)
 	// At names a node to which all calls are sent. That node's own client routes them, so a call
 	// reaches only what the node can reach.
@@ -204,6 +206,7 @@ type Client struct {
 	absent     absentReads
 	sampling   atomic.Int32              // staleness samples in progress
 	switchedAt atomic.Pointer[time.Time] // when a call last moved to the new groups of a migration; nil: never
+	reroutedAt atomic.Pointer[time.Time] // when forwarding last started or stopped; nil: never
 }
 
 // Open returns a client. It does not wait: the first call contacts the seeds. Until Close the client
@@ -243,6 +246,18 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	connections.SoftWaits = func() bool { return c.router.Topology().Version.Allows(clusterversion.ProgressReports) }
 	if c.local == nil { // the links of a node reach only its own cluster
 		connections.Cluster = c.router.Incarnation
+	}
+	if cfg.Dial == nil {
+		d := &reach.Dialer{Life: c.tasks.Context(), Seeds: cfg.Seeds, Topology: c.router.Topology, TLS: secure, Token: cfg.Token}
+		d.Changed = func(on bool) {
+			c.reroutedAt.Store(new(time.Now()))
+			if notify(cfg.Observe.Forwarding, on); !on {
+				c.pool.Reconnect()
+			} else if cfg.Observe.Forwarding == nil {
+				slog.Info("dialkv: "+reach.Notice, "seeds", cfg.Seeds)
+			}
+		}
+		connections.Dial, connections.Sockets = d.Dial, true
 	}
 	c.pool = transport.NewPool(connections)
 	c.discovery = route.NewDiscovery(c.router, c.pool, c.tasks, cfg.Seeds, c.tracer != nil, c.endReplaced)

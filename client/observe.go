@@ -18,7 +18,7 @@ import (
 // called from the goroutines of calls, several at once, and must return soon, because the calls
 // wait for them. They must not use the client.
 //
-// A client with Config.At makes no attempts itself and reports only Fallback, Unordered, Lost and Staleness.
+// A client with Config.At makes no attempts itself and reports only Fallback, Unordered, Lost, Staleness and Forwarding.
 type Observer struct {
 	// Call is called at the end of each call on one group, after all its attempts.
 	Call func(CallEvent)
@@ -46,6 +46,9 @@ type Observer struct {
 	Lost func(Missing)
 	// Staleness is called, from a goroutine of the client, for each read that Config.SampleStaleness has selected.
 	Staleness func(StalenessEvent)
+	// Forwarding is called when the client starts or stops connecting through its seeds, because no advertised
+	// address responds. If it is nil, the client reports the start to the default logger of log/slog.
+	Forwarding func(on bool)
 }
 
 // CallEvent describes a call that has ended.

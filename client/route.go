@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -173,24 +174,15 @@ func (k *call) learn(ctx context.Context) failure {
 	return f
 }
 
-// explainUnreachable returns the last error of a call, or one with the address that the client must reach. Behind
-// a balancer or a tunnel only some nodes answer, and the last error says only that they do not lead.
+// explainUnreachable returns the last error of a call, or one with the address of a leader that does not respond. If a
+// client reaches only some nodes, the last error says only that they do not lead.
 func (k *call) explainUnreachable(last *store.Error) *store.Error {
 	unserved := last.Code == store.NotLeader || last.Code == store.CircuitOpen || last.Code == store.Unavailable && k.Reach == transport.Unsent
-	if !unserved {
+	leader, addr := k.route.namedLeader, k.c.router.Addr(k.route.namedLeader)
+	if !unserved || k.c.cfg.Dial != nil || addr == "" || k.c.router.Rank(leader) != health.Silent {
 		return last
 	}
-	if e := k.c.pool.DialError(k.route.namedLeader); e != nil {
-		e.Msg = "the leader " + e.Msg
-		return e
-	}
-	if last.Code == store.CircuitOpen && len(k.route.nodes) > 0 {
-		if e := k.c.pool.DialError(k.route.nodes[0]); e != nil {
-			e.Code, e.Msg = last.Code, last.Msg+"; "+e.Msg
-			return e
-		}
-	}
-	return last
+	return &store.Error{Code: store.Unavailable, Node: leader, Msg: "the leader " + leader + " cannot be reached at " + addr, Try: hint.NodeUnreachable.For(hint.Go)}
 }
 
 // redirect makes the named leader the next to be tried. It returns false if the leader was tried

@@ -146,6 +146,9 @@ func (k *call) isSilent() bool {
 // advanced reports whether an attempt that has returned err was slow, but has completed a step of the call. A long
 // transfer that was redirected or interrupted counts too, as often as Config.Attempts allows.
 func (k *call) advanced(err error) bool {
+	if at := k.c.reroutedAt.Load(); at != nil && k.retryUntil.Before(at.Add(k.c.cfg.Timeout)) {
+		return true // finding another way to the nodes is such a step
+	}
 	took := time.Since(k.began)
 	if err == nil {
 		return (k.Request != nil || k.Wait.InTransit()) && took >= health.MinWait

@@ -17,6 +17,7 @@ import (
 	"errors"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -32,6 +33,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/tutorial"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol/reach"
 	"github.com/dialkv/dialkv/internal/server/nodeflags"
 )
 
@@ -59,7 +61,8 @@ type app struct {
 // newApp returns an invocation that uses ui. demo is the cluster of the demo's shell, or nil.
 func newApp(ui *cli.Console, demo localcluster.Cluster) *app {
 	a := &app{ui: ui, target: target.NewSelector(ui.Getenv)}
-	a.target.Demo = demo
+	notice := sync.OnceFunc(func() { ui.Progress(reach.Notice) })
+	a.target.Demo, a.target.Forwarding = demo, func(bool) { notice() }
 	return a
 }
 

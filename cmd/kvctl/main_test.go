@@ -7,6 +7,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	enableBlocking()
 	linktest.RelaxGC()
 	m.Run()
 }

@@ -2,135 +2,167 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/server/node"
-	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/internal/protocol/reach"
+	"github.com/dialkv/dialkv/internal/sys/netdial"
 )
 
-// forwarder passes connections on to a node. It may refuse those of clients, as a firewall would.
-type forwarder struct {
+// balancer passes each connection on to the next of its targets.
+type balancer struct {
 	net.Listener
 	mu    sync.Mutex
-	to    string
+	to    []string
 	conns []net.Conn
+	turn  int
 }
 
-func newForwarder(t *testing.T, nodesOnly bool) *forwarder {
+func newBalancer(t *testing.T, to ...string) *balancer {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &forwarder{Listener: l}
-	t.Cleanup(func() { _ = l.Close(); f.reset("") })
+	b := &balancer{Listener: l, to: to}
+	t.Cleanup(func() { _ = l.Close(); b.reset() })
 	go func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-			go f.forward(c, nodesOnly)
+			go b.forward(c)
 		}
 	}()
-	return f
+	return b
 }
 
-// reset closes all connections, and passes later ones on to an address.
-func (f *forwarder) reset(to string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, c := range f.conns {
+// reset closes all connections.
+func (b *balancer) reset() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, c := range b.conns {
 		_ = c.Close()
 	}
-	f.to, f.conns = to, nil
+	b.conns = nil
 }
 
-func (f *forwarder) forward(in net.Conn, nodesOnly bool) {
+func (b *balancer) forward(in net.Conn) {
 	defer in.Close()
-	f.mu.Lock()
-	to := f.to
-	f.conns = append(f.conns, in)
-	f.mu.Unlock()
-	first := make([]byte, 1)
-	if _, err := in.Read(first); err != nil || nodesOnly && first[0] == 'P' { // of "PRI * HTTP/2.0"
-		return
-	}
+	b.mu.Lock()
+	to := b.to[b.turn%len(b.to)]
+	b.turn, b.conns = b.turn+1, append(b.conns, in)
+	b.mu.Unlock()
 	out, err := net.Dial("tcp", to)
 	if err != nil {
 		return
 	}
 	go func() {
-		_, _ = io.Copy(out, io.MultiReader(bytes.NewReader(first), in))
+		_, _ = io.Copy(out, in)
 		_ = out.Close()
 	}()
 	_, _ = io.Copy(in, out)
 }
 
-// behindTunnel starts three nodes whose advertised addresses only nodes can use, with a cp keyspace "orders". It
-// returns a tunnel to a follower, that follower's name, and the text by which an error names the leader.
-func behindTunnel(t *testing.T) (tunnel *forwarder, follower, leader string) {
-	var nodes []*socketNode
-	var join []string
-	listen := map[string]string{}
-	for _, name := range []string{"n1", "n2", "n3"} {
-		front := newForwarder(t, true)
-		listen[name] = linktest.FreeAddr(t)
-		front.reset(listen[name])
-		nodes = append(nodes, openNode(t, node.Config{
-			Node: name, Join: join, Expect: 3, Network: node.Network{Listen: listen[name], Advertise: front.Addr().String()},
-		}))
-		join = []string{listen["n1"]}
-	}
-	for _, n := range nodes {
-		n.awaitReady(t)
-	}
-	c := openClient(t, client.Config{
-		Seeds: []string{"n1"}, Timeout: time.Minute,
-		Dial: func(ctx context.Context, name, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", listen[cmp.Or(name, "n1")])
-		},
-	})
-	if _, err := c.CreateKeyspace(t.Context(), client.KeyspaceConfig{Name: "orders", Mode: store.CP}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Keyspace("orders").Put(t.Context(), "k", []byte("old")); err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range nodes {
-		if r := n.Replicas(); len(r) == 1 && r[0].GetRole() == "leader" {
-			leader = n.cfg.Node + " cannot be reached at " + n.Addr()
-		} else {
-			follower = n.cfg.Node
+// blocked holds the addresses that clients in this process cannot dial. Nodes have their own dialers.
+var blocked sync.Map
+
+// enableBlocking must run before any test dials.
+func enableBlocking() {
+	netdial.Default.Control = func(_, address string, _ syscall.RawConn) error {
+		if _, ok := blocked.Load(address); ok {
+			return errors.New("blocked by the test")
 		}
+		return nil
 	}
-	tunnel = newForwarder(t, false)
-	tunnel.reset(listen[follower])
-	return tunnel, follower, leader
 }
 
-func TestClientBehindATunnelIsToldWhichAddressItNeeds(t *testing.T) {
+// behindBalancer starts three nodes that clients reach only through a balancer, with a cp keyspace "orders".
+func behindBalancer(t *testing.T) (b *balancer, advertised []string) {
+	_, seeds := onSockets(t)
+	advertised = strings.Split(seeds, ",")
+	for _, addr := range advertised {
+		blocked.Store(addr, true)
+		t.Cleanup(func() { blocked.Delete(addr) })
+	}
+	return newBalancer(t, advertised...), advertised
+}
+
+func TestKvctlForwardsThroughABalancer(t *testing.T) {
 	linktest.Large(t)
 	t.Parallel()
-	tunnel, follower, leader := behindTunnel(t)
-	seed := tunnel.Addr().String()
-	awaitKvctl(t, seed, "get orders/k", "old")
-	if _, said := awaitKvctl(t, seed, "put orders/k new", "the leader "+leader); !strings.Contains(said, "--at NODE") {
-		t.Error(said)
+	b, _ := behindBalancer(t)
+	seed := b.Addr().String()
+	if _, said := awaitKvctl(t, seed, "keyspace list", reach.Notice); strings.Count(said, reach.Notice) != 1 {
+		t.Errorf("the notice is repeated:\n%s", said)
 	}
-	awaitKvctl(t, seed, "keyspace delete orders --yes", "no node responds at its own address: n1 at 127.0.0.1:")
-	awaitKvctl(t, seed, "put orders/k new --at "+follower, "ok")
+	for _, node := range []string{"n1", "n2", "n3"} {
+		awaitKvctl(t, seed, "put orders/k from-"+node+" --at "+node, "ok, revision")
+		awaitKvctl(t, seed, "get orders/k", "from-"+node)
+	}
+}
 
-	awaitPut(t, openClient(t, client.Config{Seeds: []string{seed}}), "the leader "+leader)
-	pinned := openClient(t, client.Config{Seeds: []string{seed}, At: follower})
-	awaitPut(t, pinned, "<nil>")
-	tunnel.reset(tunnel.to)
-	awaitPut(t, pinned, "<nil>")
+func TestPartitionedClientDoesNotForward(t *testing.T) {
+	linktest.Large(t)
+	t.Parallel()
+	_, advertised := behindBalancer(t)
+	blocked.Delete(advertised[0])
+	awaitPut(t, openClient(t, client.Config{Seeds: []string{newBalancer(t, advertised[0]).Addr().String()}, At: "n2"}), "n2 cannot be reached at "+advertised[1])
+}
+
+func TestClientForwardsUntilDirectConnectionsWork(t *testing.T) {
+	linktest.Long(t)
+	t.Parallel()
+	b, advertised := behindBalancer(t)
+	awaitKvctl(t, b.Addr().String(), "keyspace create carts --mode ap", "carts")
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	check := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	changes := make(chan bool, 16)
+	c := openClient(t, client.Config{Seeds: []string{b.Addr().String()}, Observe: client.Observer{Forwarding: func(on bool) { changes <- on }}})
+	orders, carts, session := c.Keyspace("orders"), c.Keyspace("carts"), client.In(c.NewSession())
+	use := func(n byte) {
+		value := bytes.Repeat([]byte{n}, 100<<10) // needs the bulk connection
+		for _, k := range []*client.Keyspace{orders, carts} {
+			check(k.Put(ctx, fmt.Sprint(n), value, session))
+			if item, err := k.Get(ctx, fmt.Sprint(n), session); err != nil || !bytes.Equal(item.Value, value) {
+				t.Fatalf("round %d reads %d bytes: %v", n, len(item.Value), err)
+			}
+		}
+	}
+	expect := func(want bool) {
+		select {
+		case on := <-changes:
+			if on != want {
+				t.Fatalf("forwarding is %v, want %v", on, want)
+			}
+		case <-ctx.Done():
+			t.Fatalf("forwarding did not become %v", want)
+		}
+	}
+	for n := range byte(4) {
+		use(n)
+		b.reset()
+	}
+	expect(true)
+	for _, addr := range advertised {
+		blocked.Delete(addr)
+	}
+	expect(false)
+	_ = b.Close()
+	b.reset()
+	use(4)
 }
 
 func openClient(t *testing.T, cfg client.Config) *client.Client {

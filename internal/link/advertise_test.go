@@ -112,12 +112,15 @@ func TestNameThatDoesNotResolveLeadsWhereItLed(t *testing.T) {
 			return byName(addr), byName(gossip), ok
 		}
 	})
+	dns, n2 := new(nameServer), s.nodes["n2"]
+	s.nodes["n1"].world.(*sockets).dialer.Resolver = dns.resolver()
 	if _, err := s.dial("n1", "n2", Raft, patience); err == nil {
 		t.Error("a name that never resolved was reached")
 	}
-	n1, n2 := s.nodes["n1"].world.(*sockets), s.nodes["n2"]
-	n1.reached.note(byName(n2.Addr()), n2.Addr())
-	n1.reached.note(byName(n2.GossipAddr()), n2.GossipAddr())
+	dns.set(nil, 1)
+	s.connect(t, "n1", "n2", Raft)
+	s.connect(t, "n1", "n2", Gossip)
+	dns.set(nil)
 	here, there := s.connect(t, "n1", "n2", Raft)
 	send(t, here, "without DNS")
 	expect(t, there, "without DNS")
@@ -129,8 +132,8 @@ func TestNameThatDoesNotResolveLeadsWhereItLed(t *testing.T) {
 	}
 }
 
-// byName is an address with a name that no resolver is asked for, as it is none.
+// byName replaces the host of an address by a name.
 func byName(address string) string {
 	_, port, _ := net.SplitHostPort(address)
-	return "not..a.name:" + port
+	return "kv.test.:" + port
 }

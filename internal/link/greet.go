@@ -10,8 +10,10 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/netdial"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 )
 
@@ -158,8 +160,8 @@ func (s *sockets) ask(ctx context.Context, node, address string, seeks uint64) (
 func (s *sockets) greet(raw net.Conn, public bool) {
 	ctx, cancel := context.WithTimeout(s.endpoint.life, greetTimeout)
 	defer cancel()
-	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(longAgo) })
-	v, err := s.identify(ctx, raw, public)
+	stop := sync.OnceValue(context.AfterFunc(ctx, func() { _ = raw.SetDeadline(longAgo) }))
+	v, err := s.identify(ctx, raw, public, stop)
 	if !stop() && err == nil {
 		if v.conn != nil {
 			v.conn.shutDown(true)
@@ -173,7 +175,7 @@ func (s *sockets) greet(raw net.Conn, public bool) {
 	}
 	c := v.conn
 	if c == nil {
-		_ = raw.Close() // it only asked
+		_ = raw.Close() // it only asked, or was forwarded
 		return
 	}
 	if !s.endpoint.register(c, v.presence) {
@@ -206,16 +208,19 @@ func (s *sockets) hold(ctx context.Context, until <-chan struct{}) error {
 	}
 }
 
-func (s *sockets) identify(ctx context.Context, raw net.Conn, public bool) (admittedCaller, error) {
+func (s *sockets) identify(ctx context.Context, raw net.Conn, public bool, stopTimeout func() bool) (admittedCaller, error) {
 	if err := s.hold(ctx, s.endpoint.prepared); err != nil {
 		return admittedCaller{}, err
 	}
-	sock, err := s.secure(ctx, raw)
-	if err != nil {
+	first := make([]byte, 1)
+	if _, err := io.ReadFull(raw, first); err != nil {
 		return admittedCaller{}, err
 	}
-	head := make([]byte, len(magic))
-	if _, err := io.ReadFull(sock, head); err != nil {
+	if first[0] == netdial.Forward && public {
+		return admittedCaller{}, s.forward(ctx, raw, stopTimeout)
+	}
+	sock, head, err := s.secure(raw, first)
+	if err != nil {
 		return admittedCaller{}, err
 	}
 	if err := s.limits.classify(raw, string(head) == magic); err != nil {

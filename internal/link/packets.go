@@ -2,12 +2,12 @@ package link
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"net"
 	"slices"
-	"sync"
-	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/netdial"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -20,7 +20,13 @@ func (s *sockets) send(to string, b []byte) error {
 	if err != nil {
 		return err
 	}
-	target, err := s.book.lookUp(address)
+	ctx, cancel := context.WithTimeout(s.endpoint.life, netdial.HeadStart)
+	defer cancel()
+	addrs, err := s.dialer.LookUp(ctx, s.dialer.Reached(address)) // packets follow gossip's streams, and then need no DNS
+	if err != nil {
+		return err
+	}
+	target, err := net.ResolveUDPAddr("udp", slices.Min(addrs)) // IPv4 sorts first, and listeners prefer it too
 	if err != nil {
 		return err
 	}
@@ -58,40 +64,4 @@ func openPacket(b []byte, to string) (from string, data []byte, ok bool) {
 		return "", nil, false
 	}
 	return p.from, rest[len(rest)-r.Len():], true
-}
-
-// bookAge is how long a resolved address is used: a node may move, but a packet must not wait for
-// DNS.
-const bookAge = 5 * time.Second
-
-// addressBook caches the resolved gossip addresses.
-type addressBook struct {
-	mu      sync.Mutex
-	entries map[string]bookEntry
-}
-
-type bookEntry struct {
-	addr *net.UDPAddr
-	err  error
-	at   time.Time
-}
-
-func (a *addressBook) lookUp(address string) (*net.UDPAddr, error) {
-	a.mu.Lock()
-	e, known := a.entries[address]
-	a.mu.Unlock()
-	if known && time.Since(e.at) < bookAge {
-		return e.addr, e.err
-	}
-	if found, err := net.ResolveUDPAddr("udp", address); err == nil || e.addr == nil {
-		e.addr, e.err = found, err // otherwise DNS does not answer, and the last address is the best there is
-	}
-	e.at = time.Now()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.entries == nil || len(a.entries) > 1024 {
-		a.entries = map[string]bookEntry{}
-	}
-	a.entries[address] = e
-	return e.addr, e.err
 }

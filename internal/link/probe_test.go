@@ -82,7 +82,7 @@ func TestProbeNamesTheCause(t *testing.T) {
 			}
 			n1 := s.nodes["n1"].world.(*sockets)
 			n1.cfg.Resolve = func(string) (string, string, bool) { return addr, gossip, true }
-			n1.reached.resolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+			n1.dialer.Resolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 				return nil, errors.New("this test has no name server")
 			}}
 			want := Broken{Node: "n3", Addr: addr, Cause: c.want, Gossip: c.gossip != nil || c.noPing}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link/internal/socket"
+	"github.com/dialkv/dialkv/internal/sys/netdial"
 	"github.com/dialkv/dialkv/internal/sys/oserr"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
@@ -36,6 +37,8 @@ type Config struct {
 	// AcceptPlain, with TLS, also admits and dials nodes that do not use it. Nothing proves their names.
 	// Clients without TLS are always passed on, with the identity Plain.
 	AcceptPlain bool
+	// PlainClients, with TLS, also forwards the connections of clients that do not use it.
+	PlainClients bool
 	// Expelled, if set, reports whether a node has left the cluster. With TLS it is then refused for Raft
 	// and Calls. It must not wait.
 	Expelled func(node string) bool
@@ -109,8 +112,7 @@ type sockets struct {
 	public   net.Listener
 	gossip   net.Listener // nil without gossip
 	packets  net.PacketConn
-	book     addressBook
-	reached  reached
+	dialer   netdial.Dialer
 	plain    plainNodes
 	limits   *limits
 	spliced  atomic.Uint64 // connections so far, for their draws
@@ -122,7 +124,7 @@ func Listen(cfg Config) (*Endpoint, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	s := &sockets{cfg: cfg.withDefaults()}
+	s := &sockets{cfg: cfg.withDefaults(), dialer: netdial.Dialer{Dialer: net.Dialer{KeepAliveConfig: tcpKeepAlive}}}
 	s.limits = newLimits(s.cfg.files, s.cfg.Events.Limited)
 	s.limits.clients.Budget = cfg.Budget
 	if err := s.bind(); err != nil {
@@ -252,9 +254,6 @@ func (s *sockets) address(to string, kind Kind) (string, error) {
 	}
 	if !ok || public == "" {
 		return "", &store.Error{Code: store.Unavailable, Node: s.cfg.Node, Msg: fmt.Sprintf("no %s address is known for node %q", kind, to)}
-	}
-	if led, known := s.reached.where(public); known && kind == Packet {
-		return led, nil // a packet must not wait for DNS; gossip's streams look the name up
 	}
 	return public, nil
 }

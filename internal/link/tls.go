@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/internal/socket"
 	"github.com/dialkv/dialkv/internal/sys/oserr"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 )
@@ -19,21 +20,14 @@ import (
 const tlsHandshake = 0x16
 
 // secure completes the handshake of a caller who uses TLS, and returns the connection to use from
-// then on. A caller without TLS is not refused here.
-func (s *sockets) secure(ctx context.Context, raw net.Conn) (net.Conn, error) {
-	if s.cfg.TLS == nil {
-		return raw, nil
+// then on, with its first bytes. A caller without TLS is not refused here. first was already read from raw.
+func (s *sockets) secure(raw net.Conn, first []byte) (sock net.Conn, head []byte, err error) {
+	sock, head = &reread{Conn: raw, unread: first}, make([]byte, len(magic))
+	if s.cfg.TLS != nil && first[0] == tlsHandshake {
+		sock = tls.Server(stall.BelowTLS(sock), completeTLS(s.cfg.TLS())) // its first read makes the handshake
 	}
-	first := make([]byte, 1)
-	if _, err := io.ReadFull(raw, first); err != nil {
-		return nil, err
-	}
-	sock := &reread{Conn: raw, unread: first}
-	if first[0] != tlsHandshake {
-		return sock, nil
-	}
-	secure := tls.Server(stall.BelowTLS(sock), completeTLS(s.cfg.TLS()))
-	return secure, secure.HandshakeContext(ctx)
+	_, err = io.ReadFull(sock, head)
+	return sock, head, err
 }
 
 // proveName checks that the verified certificate of the other end is that of a node with the name.
@@ -106,11 +100,11 @@ func (s *sockets) call(ctx context.Context, address string, p preface) (net.Conn
 }
 
 func (s *sockets) callOnce(ctx context.Context, address string, p preface, secure bool) (net.Conn, presence, error) {
-	raw, err := s.reached.dial(ctx, address)
+	raw, err := s.dialer.Connect(ctx, address)
 	if err != nil {
 		return nil, presence{}, err
 	}
-	sock, with, err := s.handshake(ctx, raw, p, secure)
+	sock, with, err := s.handshake(ctx, socket.Direct(raw), p, secure)
 	if err != nil {
 		_ = raw.Close()
 		return nil, presence{}, err

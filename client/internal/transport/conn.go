@@ -35,7 +35,6 @@ type Conn struct {
 	pool    *Pool
 	to      *atomic.Pointer[Endpoint] // the endpoint to dial
 	failure atomic.Pointer[error]     // of the last dial
-	unready atomic.Pointer[error]     // why the last Pool.Ready has failed; nil if it has not
 
 	stream  atomic.Pointer[multiplex.Stream] // the last that was opened; nil before the first
 	opening chan struct{}                    // held while a stream is opened
@@ -88,7 +87,7 @@ func (cc *Conn) Unreachable(cause error) error {
 	case certs.Plain(cause):
 		out.Code, out.Msg, out.Cause = store.Unauthenticated, e.String()+" does not use TLS", nil
 		out.Try = hint.NodeWithoutTLS.For(hint.Go)
-	case cc.pool.cfg.Dial != nil: // the address need not be that of a socket
+	case !cc.pool.cfg.Sockets: // the address need not be that of a socket
 	case e.Seed == "":
 		out.Msg += " at " + cc.pool.cfg.Addr(e.Node)
 		out.Try = hint.NodeUnreachable.For(hint.Go)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/reach"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/store"
 )
@@ -25,7 +26,7 @@ func overTCP(b *testing.B) *Conn {
 	}
 	s := rpc.NewServer(rpc.Config{Node: newTrivial()})
 	go func() { _ = s.Serve(listener) }()
-	cs := NewPool(Config{Addr: func(string) string { return listener.Addr().String() }})
+	cs := NewPool(Config{Addr: func(string) string { return listener.Addr().String() }, Dial: new(reach.Dialer).Dial})
 	b.Cleanup(func() {
 		cs.Close()
 		s.Stop()

@@ -18,6 +18,8 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/sys/netdial"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
@@ -29,12 +31,13 @@ func (e Endpoint) String() string { return e.Node + e.Seed }
 
 // Config says how a Pool connects.
 type Config struct {
-	Dial      func(ctx context.Context, name, addr string) (net.Conn, error) // TCP if nil
-	Addr      func(node string) string                                       // "" for a node that is not in the cluster
-	TLS       func() *tls.Config                                             // nil: connections are not encrypted
-	Token     string                                                         // or ""
-	Cluster   func() shard.Incarnation                                       // for which calls are meant; nil: any
-	ErrClosed error                                                          // the cause of errors after Close
+	Dial      func(ctx context.Context, name, addr string) (net.Conn, error)
+	Sockets   bool                     // Dial uses netdial.Default, and is not the application's
+	Addr      func(node string) string // "" for a node that is not in the cluster
+	TLS       func() *tls.Config       // nil: connections are not encrypted
+	Token     string                   // or ""
+	Cluster   func() shard.Incarnation // for which calls are meant; nil: any
+	ErrClosed error                    // the cause of errors after Close
 	// SoftWaits reports whether all nodes know the field wait_ns of writes and of the Front service. It may be nil.
 	SoftWaits func() bool
 }
@@ -124,21 +127,6 @@ func (p *Pool) CloseSeeds() {
 	p.closeIf(func(e Endpoint, _ *Conn) bool { return e.Seed != "" })
 }
 
-// DialError returns the error of [Conn.Unreachable] if the last attempt to connect to the socket of a node has
-// failed, and otherwise nil.
-func (p *Pool) DialError(node string) *store.Error {
-	p.mu.Lock()
-	cc := p.open[Endpoint{Node: node}]
-	p.mu.Unlock()
-	if cc == nil || p.cfg.Dial != nil || cc.GetState() == connectivity.Ready {
-		return nil
-	}
-	if cause := cc.unready.Load(); cause != nil {
-		return store.AsError(cc.Unreachable(*cause))
-	}
-	return nil
-}
-
 // Prune closes the broken connections to nodes that have left the cluster.
 func (p *Pool) Prune() {
 	p.closeIf(func(e Endpoint, cc *Conn) bool {
@@ -161,6 +149,9 @@ func (p *Pool) closeIf(unused func(Endpoint, *Conn) bool) {
 	}
 }
 
+// Reconnect closes the connections to all nodes, so that later attempts dial again.
+func (p *Pool) Reconnect() { p.closeIf(func(e Endpoint, _ *Conn) bool { return e.Node != "" }) }
+
 // Closed reports whether Close was called.
 func (p *Pool) Closed() bool {
 	p.mu.Lock()
@@ -169,18 +160,7 @@ func (p *Pool) Closed() bool {
 }
 
 func (p *Pool) connect(ctx context.Context, e Endpoint) (net.Conn, error) {
-	addr := e.Seed
-	if e.Node != "" {
-		addr = p.cfg.Addr(e.Node)
-	}
-	dial := p.cfg.Dial
-	if dial == nil {
-		dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "tcp", addr)
-		}
-	}
-	raw, err := dial(ctx, e.Node, addr)
+	raw, err := p.cfg.Dial(ctx, e.Node, cmp.Or(e.Seed, p.cfg.Addr(e.Node)))
 	if err != nil || p.cfg.TLS == nil {
 		return raw, err
 	}
@@ -222,12 +202,17 @@ func (w wire) NetConn() net.Conn { return w.Conn }
 func (p *Pool) Delays(began time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, cc := range p.open {
-		if cc.Transfers.Delays(began) {
+	for e, cc := range p.open {
+		if cc.Transfers.Delays(began) || p.resolving(e) {
 			return true
 		}
 	}
 	return false
+}
+
+// resolving reports whether the first lookup of a seed is in progress. The resolver's own timeout limits that.
+func (p *Pool) resolving(e Endpoint) bool {
+	return p.cfg.Sockets && e.Seed != "" && !netdial.Default.LookedUp(e.Seed)
 }
 
 // ErrNoNode is the reason when a dial succeeds and no connection is established.
@@ -239,16 +224,14 @@ func (p *Pool) Ready(ctx context.Context, e Endpoint) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	cause := protocol.Connect(ctx, cc.ClientConn)
-	if cause == nil {
-		cc.unready.Store(nil)
-		return cc, nil
+	defer deadline.ExtendWhile(ctx, func(time.Time) bool { return p.resolving(e) })()
+	switch cause := protocol.Connect(ctx, cc.ClientConn); {
+	case errors.Is(cause, protocol.ErrDialFailed):
+		return nil, cc.Unreachable(ErrNoNode) // or the error of the dial, if that has failed
+	case cause != nil:
+		return nil, cc.Unreachable(cause)
 	}
-	if errors.Is(cause, protocol.ErrDialFailed) {
-		cause = ErrNoNode // or the error of the dial, if that has failed
-	}
-	cc.unready.Store(new(cause))
-	return nil, cc.Unreachable(cause)
+	return cc, nil
 }
 
 // established returns the connection if it is established now, or nil.

@@ -19,6 +19,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/telemetry"
 	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/sys/netdial"
 	"github.com/dialkv/dialkv/membership"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
@@ -185,10 +186,7 @@ func (c Config) withDefaults() Config {
 	c.Limits.WriteBytes = cmp.Or(c.Limits.WriteBytes, share.writes)
 	c.Limits.Requests = cmp.Or(c.Limits.Requests, maxRequests)
 	if c.Network.DialSeed == nil {
-		c.Network.DialSeed = func(ctx context.Context, addr string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "tcp", addr)
-		}
+		c.Network.DialSeed = netdial.Default.Connect
 	}
 	if c.Clock == nil {
 		c.Clock = time.Now

@@ -18,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/reach"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -31,7 +32,9 @@ type remote struct {
 	token string       // in place of a certificate
 	tls   *certs.Files // what is there; nil for plain connections
 	shard.Topology
-	conns map[string]*grpc.ClientConn
+	conns  map[string]*grpc.ClientConn
+	dialer reach.Dialer
+	stop   context.CancelFunc // stops its probes
 }
 
 var _ localcluster.Cluster = (*remote)(nil)
@@ -61,6 +64,10 @@ func openRemote(ctx context.Context, r *remote) (_ *remote, err error) {
 	if err = errors.Join(err, c.Close()); err != nil {
 		return nil, err
 	}
+	t := r.Topology // Remove changes the original
+	r.dialer.Life, r.stop = context.WithCancel(ctx)
+	r.dialer.Seeds, r.dialer.TLS, r.dialer.Token, r.dialer.Topology = r.seeds, r.TLS, r.token, func() shard.Topology { return t }
+	r.dialer.Prepare() // so that the probe does not use up StatusTimeout
 	for _, n := range r.Topology.Nodes {
 		r.conns[n.Name], err = r.dial(n.Addr, protocol.Member{Node: n.Name, Cluster: r.Incarnation()})
 		if err != nil {
@@ -74,8 +81,7 @@ func openRemote(ctx context.Context, r *remote) (_ *remote, err error) {
 func (r *remote) dial(addr string, m protocol.Member) (*grpc.ClientConn, error) {
 	expected := protocol.MemberConfig{Expected: func() protocol.Member { return m }}
 	return protocol.DialMember(addr, expected, func(ctx context.Context, addr string) (net.Conn, error) {
-		var d net.Dialer
-		raw, err := d.DialContext(ctx, "tcp", addr)
+		raw, err := r.dialer.Dial(ctx, m.Node, addr)
 		if err != nil || r.tls == nil {
 			return raw, err
 		}
@@ -157,7 +163,7 @@ func (r *remote) Nodes() []string {
 }
 
 func (r *remote) Outside() (client.Config, error) {
-	return client.Config{Seeds: r.seeds, Cluster: r.Cluster, Certs: r.certs, Token: r.token}, nil
+	return client.Config{Seeds: r.seeds, Cluster: r.Cluster, Certs: r.certs, Token: r.token, Observe: client.Observer{Forwarding: r.dialer.Changed}}, nil
 }
 
 func (r *remote) Client(ctx context.Context, at string) (*client.Client, error) {
@@ -169,7 +175,9 @@ func (r *remote) Client(ctx context.Context, at string) (*client.Client, error) 
 			return nil, err
 		}
 	}
-	return client.Open(ctx, client.Config{Seeds: r.seeds, Cluster: r.Cluster, Certs: r.certs, Token: r.token, At: at})
+	cfg, _ := r.Outside() // never fails
+	cfg.At = at
+	return client.Open(ctx, cfg)
 }
 
 func (r *remote) Admin(name string) (kvpb.AdminClient, error) {
@@ -190,6 +198,7 @@ func (r *remote) KV(name string) (kvpb.KVClient, error) {
 
 // Release closes the connections. The nodes keep running.
 func (r *remote) Release() (err error) {
+	r.stop()
 	for _, conn := range r.conns {
 		err = errors.Join(err, conn.Close())
 	}
@@ -214,7 +223,7 @@ func (r *remote) Add(context.Context, string) (string, error) { return "", NotLo
 func (r *remote) Remove(ctx context.Context, name string, dead bool, progress func(string)) ([]string, error) {
 	moved, err := localcluster.Retire(ctx, r, name, dead, progress)
 	if err == nil {
-		r.Topology.Nodes = slices.DeleteFunc(r.Topology.Nodes, func(n shard.Node) bool { return n.Name == name })
+		r.Topology.Nodes = slices.DeleteFunc(slices.Clone(r.Topology.Nodes), func(n shard.Node) bool { return n.Name == name })
 	}
 	return moved, err
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/reach"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -32,6 +33,8 @@ type Selector struct {
 	Demo localcluster.Cluster
 	// Context is the context of the command line. It limits the discovery of nodes by seeds.
 	Context context.Context
+	// Forwarding is client.Observer.Forwarding for all connections to a cluster that is reached by seeds.
+	Forwarding func(on bool)
 
 	getenv func(string) string
 	name   string   // --cluster
@@ -40,7 +43,9 @@ type Selector struct {
 }
 
 // NewSelector returns a Selector that reads its environment variables with getenv.
-func NewSelector(getenv func(string) string) *Selector { return &Selector{getenv: getenv} }
+func NewSelector(getenv func(string) string) *Selector {
+	return &Selector{getenv: getenv, Forwarding: func(bool) {}}
+}
 
 // AddFlags adds the global flags that select a cluster. The demo's shell has only --cluster.
 func (s *Selector) AddFlags(root *cobra.Command) {
@@ -80,7 +85,7 @@ func (s *Selector) selectedSeeds() []string {
 
 // credentials returns the cluster of the seeds without its nodes, and what identifies kvctl there.
 func (s *Selector) credentials() *remote {
-	return &remote{seeds: s.selectedSeeds(), certs: cmp.Or(s.certs, s.getenv("KV_CERTS")), token: s.getenv("KV_TOKEN")}
+	return &remote{seeds: s.selectedSeeds(), certs: cmp.Or(s.certs, s.getenv("KV_CERTS")), token: s.getenv("KV_TOKEN"), dialer: reach.Dialer{Changed: s.Forwarding}}
 }
 
 // Registry opens the list of the clusters that run as processes on this machine. It returns an

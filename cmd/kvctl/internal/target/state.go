@@ -164,7 +164,7 @@ func Topology(ctx context.Context, c localcluster.Cluster) (shard.Topology, erro
 }
 
 // newestTopology asks the node that reports the highest revision of the catalog. It returns nil if none
-// responds at its own address.
+// responds.
 func newestTopology(ctx context.Context, c localcluster.Cluster) *kvpb.TopologyResponse {
 	var node clusterstate.Node
 	for _, n := range ReportedState(ctx, c).Nodes {
@@ -217,21 +217,12 @@ func majorityFirst(s clusterstate.State) []string {
 	return append(majority, others...)
 }
 
-// NoneAnswers returns the error of a cluster whose nodes are all silent. If a seed has answered before, it may be
-// a balancer or a tunnel, so the error names the addresses that kvctl needs.
+// NoneAnswers returns the error of a cluster whose nodes are all silent.
 func NoneAnswers(c localcluster.Cluster) error {
-	r, ok := c.(*remote)
-	if !ok {
-		return &store.Error{Code: store.Unavailable, Msg: "no node responds", Try: "kvctl cluster status, kvctl cluster start"}
+	if _, ok := c.(*remote); ok {
+		return &store.Error{Code: store.Unavailable, Msg: "no node responds at its advertised address, and no seed forwards connections", Try: "kvctl cluster status"}
 	}
-	var nodes []string
-	for _, n := range r.Topology.Nodes {
-		nodes = append(nodes, n.Name+" at "+n.Addr)
-	}
-	return &store.Error{
-		Code: store.Unavailable, Msg: "no node responds at its own address: " + strings.Join(nodes, ", "),
-		Try: "a machine that reaches these addresses; a balancer or a tunnel to a seed is not enough",
-	}
+	return &store.Error{Code: store.Unavailable, Msg: "no node responds", Try: "kvctl cluster status, kvctl cluster start"}
 }
 
 // AdminMethod is a method of kvpb.AdminClient, such as kvpb.AdminClient.SetUser.
