@@ -357,7 +357,7 @@ func cloneTopology(t shard.Topology) shard.Topology {
 	t.Nodes, t.Keyspaces, t.Leaders = slices.Clone(t.Nodes), slices.Clone(t.Keyspaces), maps.Clone(t.Leaders)
 	for i := range t.Keyspaces {
 		k := &t.Keyspaces[i]
-		k.Placement = slices.Clone(k.Placement)
+		k.Placement, k.FormerIDs, k.Copied = slices.Clone(k.Placement), nil, nil // only sessions need those
 		for n, members := range k.Placement {
 			k.Placement[n] = slices.Clone(members)
 		}

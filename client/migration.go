@@ -122,19 +122,14 @@ func (k *Keyspace) inherit(s *Session, a access) {
 	}
 }
 
-// predatesMigration reports whether a token has entries of the keyspace's earlier groups, and none of the current ones.
-func (c *Client) predatesMigration(token string, ks shard.Keyspace) (earlier bool) {
+// predatesMigration reports whether a token has entries of the keyspace's earlier groups, and has read nothing of group n.
+func (c *Client) predatesMigration(token string, ks shard.Keyspace, n uint32) bool {
 	s, err := c.ResumeSession(token)
-	if err != nil {
+	if err != nil || s.tok.For(store.GroupID{Keyspace: ks.ID, Shard: n}, store.Monotonic) != nil {
 		return false
 	}
-	for group := range s.tok.All().All() {
-		if group.Keyspace == ks.ID {
-			return false
-		}
-		earlier = earlier || ks.MigratedFrom(group.Keyspace)
-	}
-	return earlier
+	t := c.router.Topology()
+	return !s.tok.All().Select(func(g store.GroupID) bool { return ks.MigratedFrom(g.Keyspace) && !listed(t, g.Keyspace) }).Empty()
 }
 
 // wasMigrated reports whether the client knows that a migration has replaced the keyspace.

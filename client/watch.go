@@ -55,7 +55,7 @@ type Watch struct {
 // On ap each write is returned once, in the order in which the replica has applied it. Replicas
 // have different orders, but none has a write before another that it depends on. A later watch can
 // continue this one: see Since and Change.Resume. q.From is 0, or 1 for everything in the log of
-// the replica.
+// the replica. If the keyspace was ever cp, 1 is Invalid, and Since("") takes its place.
 func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option) (*Watch, error) {
 	o, err := k.watchOptions(ctx, opts)
 	if err != nil {
@@ -93,9 +93,6 @@ func (w *Watch) establish(q store.WatchQuery, o options) (err error) {
 	ctx, traced := k.begin(ctx, "watch")
 	defer func() { tracing.End(traced, err) }()
 	return k.explain(protocol.AsOldPosition(k.routed(ctx, func(ks shard.Keyspace) error {
-		if o.since != nil && k.c.predatesMigration(*o.since, ks) {
-			return protocol.OldPosition()
-		}
 		err := w.connect(ctx, ks, q, o)
 		if q.From > 1 && misfitsMigrated(ks, err) {
 			return protocol.OldPosition()

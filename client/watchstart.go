@@ -31,7 +31,12 @@ func watched(ks shard.Keyspace, q store.WatchQuery, only *uint32) ([]uint32, err
 
 // watchStart returns the position in group n after which a watch starts.
 func (k *Keyspace) watchStart(ctx context.Context, ks shard.Keyspace, n uint32, q store.WatchQuery, o options) (watch.Start, error) {
-	if ks.Mode == store.CP && o.since != nil {
+	switch {
+	case o.since != nil && k.c.predatesMigration(*o.since, ks, n):
+		return watch.Start{}, protocol.OldPosition()
+	case ks.Mode == store.AP && ks.WasCP && q.From == 1 && protocol.KeyspaceIDOf(ctx, k.name) == 0: // a caller with an ID knows the mode
+		return watch.Start{}, invalid("the watch begins at revision 1, but the keyspace was converted to ap, where a scan has no revision", "a scan in a new session, and a watch since its token")
+	case ks.Mode == store.CP && o.since != nil:
 		return watch.Start{}, invalid("a watch of a cp keyspace resumes from a revision, not from a token", "From with the last seen revision plus one")
 	}
 	group := store.GroupID{Keyspace: ks.ID, Shard: n}

@@ -45,6 +45,7 @@ const (
 	LeaderZone
 	ProgressReports
 	LeaseExtensions
+	LongCopyNames
 )
 
 var table = [...]struct {
@@ -75,6 +76,7 @@ var table = [...]struct {
 	LeaderZone:       {5, "a preferred zone for the leaders of a keyspace"},
 	ProgressReports:  {6, "progress reports and smaller heartbeats between cp replicas"},
 	LeaseExtensions:  {6, "renewing a lease without waiting for the log"},
+	LongCopyNames:    {6, "concurrent migrations of keyspaces whose names share 45 bytes"},
 }
 
 // Allows reports whether a cluster of version v may use f.

@@ -22,8 +22,8 @@ type View interface {
 	// Position returns the end of the log. Two positions are comparable only if their history is the same.
 	Position() (history string, position uint64)
 	// Changes passes the keys of each change after a position to yield, until that returns false. It returns
-	// ErrGap if the log does not list all of them.
-	Changes(after uint64, yield func(position uint64, keys ...string) bool) error
+	// ErrGap if the log does not list all of them. A large prefix delete has the range that it has cleared instead of keys.
+	Changes(after uint64, yield func(position uint64, cleared *scan.Range, keys ...string) bool) error
 	// Keys passes the existing keys of a range to yield in order, until that returns false.
 	Keys(keys scan.Range, yield func(*logpb.KeyCopy) bool) error
 }
@@ -31,7 +31,7 @@ type View interface {
 // ErrGap reports that a migration has missed changes.
 var ErrGap = &store.Error{
 	Code: store.Compacted, Try: "the same command again",
-	Msg: "the copy cannot follow the changes: writes were too fast, a large prefix was deleted, or a replica was restarted or restored",
+	Msg: "the copy cannot follow the changes: writes were too fast, or a replica was restarted or restored",
 }
 
 // Paused is the reason of the error of a paused replica. The node repeats such a write.

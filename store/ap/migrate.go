@@ -57,7 +57,7 @@ func (e exportView) Position() (string, uint64) {
 	return e.r.tracker.Actors.Own().String(), e.view.Position
 }
 
-func (e exportView) Changes(after uint64, yield func(uint64, ...string) bool) (failed error) {
+func (e exportView) Changes(after uint64, yield func(uint64, *scan.Range, ...string) bool) (failed error) {
 	for position, outline := range e.view.Outlines(after+1, &failed) {
 		_, merged, err := codec.NameOf(outline.Raw, e.view.Closures)
 		if err != nil {
@@ -67,7 +67,7 @@ func (e exportView) Changes(after uint64, yield func(uint64, ...string) bool) (f
 			return keycopy.ErrGap
 		}
 		entry, err := codec.DecodeEntry(outline.Raw)
-		if err != nil || !yield(position, entry.Key) {
+		if err != nil || !yield(position, nil, entry.Key) {
 			return err
 		}
 	}

@@ -95,10 +95,10 @@ func (g *groupWatcher) connect(life, ctx context.Context) error {
 }
 
 // request returns the request for a stream that starts at a position. A migrated ap keyspace takes an empty
-// position for one of its earlier groups, so a watch of the whole log asks for the first write instead.
+// position for one of its earlier groups, so the request asks for the first write instead.
 func (g *groupWatcher) request(at cursor) (*kvpb.WatchRequest, error) {
 	r, err := at.request(g.query, g.node != "")
-	if err != nil || g.ks.OriginID == 0 || g.query.From != 1 || r.Since == nil {
+	if err != nil || g.ks.OriginID == 0 || r.Since == nil {
 		return r, err
 	}
 	since, err := token.Parse(r.GetSince())

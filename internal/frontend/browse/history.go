@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -112,7 +113,7 @@ func HistoryOf(ctx context.Context, c *client.Client, keyspace, key string, limi
 		r.confirm(ctx)
 	}
 	for after := new(token.Gap); ; {
-		err := r.watch(ctx, after)
+		err := r.watch(protocol.WithKeyspaceID(ctx, keyspace, settings.ID), after)
 		if err == nil {
 			slices.Reverse(r.Changes)
 			return r.History, nil

@@ -163,18 +163,18 @@ func (k *call) read(key string) (client.Item, error) {
 	return item, err
 }
 
-// replace does a write. Where the policy is siblings, it replaces the values that a read shows.
+// replace does a write. Where the policy is siblings, it replaces the values that a read shows, and reads again after a migration.
 func (t *target) replace(ctx context.Context, c store.Command) (store.Result, error) {
 	r, err := t.keyspace.Write(ctx, c, t.writes...)
-	if t.policy != store.Siblings || !errors.Is(err, store.Conflict) {
-		return r, err
+	for read := t.policy == store.Siblings; read && errors.Is(err, store.Conflict); read = errors.Is(err, store.KeyspaceMigrated) {
+		item, failed := t.keyspace.Get(ctx, c.Key, client.In(t.session))
+		if failed != nil {
+			return r, txn.AsRead(failed)
+		}
+		c.Context = item.Context
+		r, err = t.keyspace.Write(ctx, c, t.writes...)
 	}
-	item, err := t.keyspace.Get(ctx, c.Key, client.In(t.session))
-	if err != nil {
-		return r, txn.AsRead(err)
-	}
-	c.Context = item.Context
-	return t.keyspace.Write(ctx, c, t.writes...)
+	return r, err
 }
 
 // asRedis returns the error that Redis has for a failed increment, or else err.

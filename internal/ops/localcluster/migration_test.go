@@ -2,6 +2,7 @@ package localcluster_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,11 +33,11 @@ func migrationSite(t *testing.T, latency time.Duration, cfg client.KeyspaceConfi
 	return s, k
 }
 
-// migrateAt migrates jobs, passes each phase to seen, and returns the last response.
+// migrateAt migrates jobs, or the keyspace that r names, passes each phase to seen, and returns the last response.
 func (s *site) migrateAt(ctx context.Context, node string, r *kvpb.MigrateRequest, seen func(kvpb.MigrateResponse_Phase)) (last *kvpb.MigrateResponse, _ error) {
 	admin, err := s.Admin(node)
 	s.must(nil, err)
-	r.Name = "jobs"
+	r.Name = cmp.Or(r.Name, "jobs")
 	stream, err := admin.Migrate(ctx, r)
 	for err == nil {
 		var next *kvpb.MigrateResponse
@@ -314,6 +315,9 @@ func TestMigrationIsRejected(t *testing.T) {
 		"conflict policy set": {client.KeyspaceConfig{Mode: store.AP, Policy: store.Set}, &kvpb.MigrateRequest{Mode: "cp"}, nil, store.Unsupported},
 		"clients hold 1":      {cp, toFour, func(s *site, k *client.Keyspace) { s.lock(k, "a") }, store.Conflict},
 		"n3 did not confirm":  {cp, toFour, func(s *site, _ *client.Keyspace) { s.isolate("n3") }, store.Unavailable},
+		"its quota is": {client.KeyspaceConfig{Mode: store.CP, Quota: 200}, &kvpb.MigrateRequest{Mode: "ap", DryRun: true}, func(s *site, k *client.Keyspace) {
+			s.must(nil, putBatch(s.ctx(), k, ""))
+		}, store.QuotaExceeded},
 		"disk space": {cp, toFour, func(s *site, k *client.Keyspace) {
 			for i := range 8 {
 				s.must(k.Put(s.ctx(), strconv.Itoa(i), make([]byte, store.MaxValue)))

@@ -458,3 +458,44 @@ func TestFrontendsOfAReadOnlyKeyspace(t *testing.T) {
 		}
 	})
 }
+
+func TestWatchAfterAScanReplaysNothingOnAConvertedKeyspace(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s, _ := migrationSite(t, 0, client.KeyspaceConfig{Mode: store.CP})
+		s.migrate("ap", 2)
+		s.migrate("", 1)
+		for _, at := range []string{"", "n1"} {
+			k := s.jobsAt(at)
+			scan, err := k.BeginScan(s.ctx(), store.Query{})
+			s.must(nil, err)
+			if _, err := k.Watch(s.ctx(), store.WatchQuery{All: true, From: scan.Revision() + 1}); !errors.Is(err, store.Invalid) {
+				t.Errorf("at %q: %v, want Invalid", at, err)
+			}
+			s.must(k.Watch(s.ctx(), store.WatchQuery{All: true}, client.Since("")))
+		}
+	})
+}
+
+func TestEmptiedKeyspaceCanBeWatchedAfterAMigration(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s, _ := migrationSite(t, 0, client.KeyspaceConfig{Mode: store.AP, Durability: store.Memory})
+		s.migrate("", 2)
+		(&twin{site: s}).restartAll()
+		for _, at := range []string{"", "n1"} {
+			s.must(s.jobsAt(at).Watch(s.ctx(), store.WatchQuery{All: true}))
+		}
+	})
+}
+
+func TestRedisReplacesSiblingsAcrossTheSwitch(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s, _ := migrationSite(t, 3*time.Millisecond, client.KeyspaceConfig{Mode: store.AP, Policy: store.Siblings})
+		for n := range 4 {
+			do := s.redis()
+			stop := keepWriting(time.Duration(n+1)*time.Millisecond, func(int) error { return expect(do(fmt.Sprint("SET k", n, " v")), "+OK", nil) })
+			defer func() { s.must(nil, errors.Join(stop()...)) }()
+		}
+		s.migrate("", 2)
+		s.migrate("", 3)
+	})
+}

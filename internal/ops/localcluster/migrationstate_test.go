@@ -2,6 +2,11 @@ package localcluster_test
 
 import (
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -191,4 +196,54 @@ func TestConversionKeepsTTLsDespiteOneWrongClock(t *testing.T) {
 			}
 		})
 	}
+}
+
+// One old group loses its keys of a prefix after they were copied, and gets one of them back.
+func TestMigrationFollowsALargePrefixDelete(t *testing.T) {
+	for _, mode := range []string{"cp", "ap"} {
+		linktest.Bubble(t, func(t *testing.T) {
+			s, k := migrationSite(t, 20*time.Millisecond, client.KeyspaceConfig{Mode: store.CP, Groups: 2, Replicas: 1})
+			var puts []store.Step
+			for i := range 270 { // more than 1 MiB of keys
+				puts = append(puts, client.PutStep(fmt.Sprintf("p/{a}%04000d", i), nil))
+			}
+			s.must(k.Txn(s.ctx(), store.Txn{Then: puts}))
+			layout, other := shard.Keyspace{Groups: 2}, "p/"
+			for layout.Shard(other) == layout.Shard("{a}") {
+				other += "x"
+			}
+			want := []string{other, puts[7].Key, "q{a}"}
+			for _, key := range want {
+				s.must(k.Put(s.ctx(), key, nil))
+			}
+			deletePrefix := sync.OnceFunc(func() {
+				s.must(k.Write(s.ctx(), store.Command{Op: store.DeletePrefix, Prefix: "p/"}, client.InGroup(layout.Shard("{a}"))))
+				s.must(k.Put(s.ctx(), puts[7].Key, nil))
+			})
+			s.must(s.migrateAt(s.ctx(), "n2", &kvpb.MigrateRequest{Mode: mode, Groups: 3}, func(p kvpb.MigrateResponse_Phase) {
+				if p == kvpb.MigrateResponse_PHASE_VERIFY {
+					deletePrefix()
+				}
+			}))
+			if got := slices.Sorted(maps.Keys(s.contentsAt(""))); !slices.Equal(got, want) {
+				t.Errorf("on %s the keys are %.8q, want %.8q", mode, got, want)
+			}
+		})
+	}
+}
+
+func TestKeyspacesWithSimilarNamesMigrateTogether(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s, _ := migrationSite(t, 20*time.Millisecond, client.KeyspaceConfig{Mode: store.AP})
+		names := []string{strings.Repeat("k", 63) + "1", strings.Repeat("k", 63) + "2"}
+		for _, name := range names {
+			s.must(s.client().CreateKeyspace(s.ctx(), client.KeyspaceConfig{Name: name, Mode: store.CP}))
+		}
+		second := sync.OnceFunc(func() { s.must(s.migrateAt(s.ctx(), "n2", &kvpb.MigrateRequest{Name: names[1], Groups: 2}, nil)) })
+		s.must(s.migrateAt(s.ctx(), "n2", &kvpb.MigrateRequest{Name: names[0], Groups: 2}, func(p kvpb.MigrateResponse_Phase) {
+			if p == kvpb.MigrateResponse_PHASE_VERIFY {
+				second()
+			}
+		}))
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
@@ -123,6 +124,26 @@ func TestFullKeyspaceInOtherProtocols(t *testing.T) {
 				t.Errorf("%q: got %q, %v, want %s", step[0], got, err, step[1])
 			}
 			s.must(nil, conn.Close())
+		}
+	})
+}
+
+func TestQuotaAddsLittleIdleTraffic(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s := &site{Memory: memory(t, 4), t: t}
+		s.must(s.client().CreateKeyspace(s.ctx(), client.KeyspaceConfig{Name: "jobs", Mode: store.CP, Groups: 16, Replicas: 1}))
+		traffic := func() uint64 {
+			ofNodes := func(from, to string, _ link.Kind) bool { return from != link.Client && to != link.Client }
+			time.Sleep(8 * time.Second)
+			before := s.Usage(ofNodes).Bytes
+			time.Sleep(10 * time.Second)
+			return s.Usage(ofNodes).Bytes - before
+		}
+		without := traffic()
+		s.must(nil, s.client().SetQuota(s.ctx(), "jobs", 1<<30))
+		with := traffic()
+		if t.Logf("%d bytes with a quota, and %d without", with, without); with >= 2*without {
+			t.Error("the quota doubles the traffic")
 		}
 	})
 }

@@ -150,7 +150,7 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	})
 	patient := others
 	patient.Slack = peers.Timeout // for distant nodes
-	p.quotas = quota.New(quota.Config{Node: self, Topology: p.catalog.Topology, Changed: p.catalog.Next, Size: p.replicas.Size, Statuses: patient.Statuses})
+	p.quotas = quota.New(quota.Config{Node: self, Topology: p.catalog.Topology, Changed: p.catalog.Next, Size: p.replicas.Size, Admin: p.pool.Admin})
 	p.links = peers.NewLinks(peers.LinksConfig{
 		Node: self, Logger: log, ProbeLarge: n.endpoint.ProbeLarge, Alive: p.members.Has,
 		Names: func() []string { return slices.DeleteFunc(n.book.Names(), p.catalog.Removed) },
@@ -160,7 +160,7 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	})
 	p.migrations = migration.New(migration.Config{
 		Node: self, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Sessions: p.sessions,
-		Peers: patient, Dial: p.pool.Migration, Transfers: p.pool.Transfers, Sync: n.engine.Sync, Logger: log,
+		Client: p.own, Peers: patient, Dial: p.pool.Migration, Transfers: p.pool.Transfers, Sync: n.engine.Sync, Logger: log,
 	})
 	administration := admin.New(admin.Config{
 		Node: self, Cluster: cluster, Encrypted: n.certs != nil, AllowFaults: n.cfg.AllowFaults, Migrations: p.migrations,

@@ -63,7 +63,7 @@ func (w *write) transaction(ctx context.Context, rows []rowfile.Row) error {
 func (w *write) siblings(ctx context.Context, row rowfile.Row) error {
 	first := putOf(row.Key, row.Values[0])
 	err := w.send(ctx, first)
-	if errors.Is(err, store.Conflict) {
+	for read := true; read && errors.Is(err, store.Conflict); read = errors.Is(err, store.KeyspaceMigrated) {
 		var item client.Item
 		if item, err = w.get(ctx, row.Key); err == nil {
 			first.Context = item.Context

@@ -82,7 +82,7 @@ func (e exportView) Position() (string, uint64) {
 	return strconv.FormatUint(e.view.Epoch, 10), e.view.Revision
 }
 
-func (e exportView) Changes(after uint64, yield func(uint64, ...string) bool) error {
+func (e exportView) Changes(after uint64, yield func(uint64, *scan.Range, ...string) bool) error {
 	switch {
 	case after+1 < e.view.History:
 		return keycopy.ErrGap
@@ -93,18 +93,29 @@ func (e exportView) Changes(after uint64, yield func(uint64, ...string) bool) er
 		if err != nil {
 			return err
 		}
+		var cleared *scan.Range
 		keys := make([]string, len(c.Events))
 		for i, event := range c.Events {
-			if event.Prefix {
-				return keycopy.ErrGap
+			if keys[i] = event.Key; event.Prefix {
+				cleared, err = e.clearedAt(c.Revision, event.Key)
 			}
-			keys[i] = event.Key
 		}
-		if !yield(c.Revision, keys...) {
-			break
+		if err != nil || !yield(c.Revision, cleared, keys...) {
+			return err
 		}
 	}
 	return nil
+}
+
+// clearedAt returns the range of a prefix delete. It ends at the first older key, because a delete stops at its budget.
+func (e exportView) clearedAt(revision uint64, prefix string) (*scan.Range, error) {
+	keys := scan.RangeOf(store.Query{Prefix: prefix})
+	return &keys, exportView{view: e.view, expiry: e.expiry}.Keys(keys, func(k *logpb.KeyCopy) bool {
+		if k.ModifyRevision < revision {
+			keys.To = k.Key
+		}
+		return keys.To != k.Key
+	})
 }
 
 func (e exportView) Keys(keys scan.Range, yield func(*logpb.KeyCopy) bool) (failed error) {

@@ -24,6 +24,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/migration"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/server/node/internal/placement"
+	"github.com/dialkv/dialkv/internal/server/node/internal/quota"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/server/node/internal/topology"
 	"github.com/dialkv/dialkv/internal/server/rpc"
@@ -79,8 +80,11 @@ var _ rpc.Admin = (*Server)(nil)
 func New(cfg Config) *Server { return &Server{cfg: cfg} }
 
 // Status returns the state of the node and its replicas. It asks nobody.
-func (a *Server) Status(_ context.Context, r *kvpb.StatusRequest) (*kvpb.StatusResponse, error) {
+func (a *Server) Status(ctx context.Context, r *kvpb.StatusRequest) (*kvpb.StatusResponse, error) {
 	status := a.cfg.Peers.Local()
+	for r.GetKnownSizes() != 0 && r.KnownSizes == quota.Digest(status) && sleep.For(ctx, time.Second) == nil {
+		status = a.cfg.Peers.Local()
+	}
 	if r.GetGroupSizes() {
 		status.GroupSizes = a.cfg.Replicas.Sizes()
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -20,7 +19,7 @@ func (v *view) deriveGates() {
 	paused := make(map[uint64]bool)
 	for _, k := range v.Keyspaces {
 		if m := k.Migration; m != nil {
-			paused[k.ID], paused[m.SourceID] = true, m.SourcePaused
+			paused[k.ID], paused[m.SourceID] = true, paused[m.SourceID] || m.SourcePaused
 		}
 	}
 	for i := range v.Keyspaces {
@@ -89,12 +88,12 @@ func inherit(k, source shard.Keyspace) shard.Keyspace {
 	return k
 }
 
-// BeginMigration records the result of PlanMigration as a staging keyspace, and returns that. t is the topology of the plan.
-func (c *Catalog) BeginMigration(ctx context.Context, t shard.Topology, k shard.Keyspace, m shard.Migration) (_ shard.Keyspace, err error) {
+// BeginMigration records the result of PlanMigration as the staging keyspace name, and returns that. t is the topology of the plan.
+func (c *Catalog) BeginMigration(ctx context.Context, t shard.Topology, k shard.Keyspace, name string, m shard.Migration) (_ shard.Keyspace, err error) {
 	if k.ID, _, err = c.nextID(ctx, k.Name); err != nil {
 		return k, err
 	}
-	k.Name, k.Migration = backup.MigrationName(k.Name), &m
+	k.Name, k.Migration = name, &m
 	if err = c.putKeyspace(ctx, k, 0, store.Txn{If: []store.Compare{sameStates(t.Revision)}}); errors.Is(err, store.Conflict) {
 		err = &store.Error{Code: store.Conflict, Msg: "another change of the keyspace or of the nodes began at the same moment", Try: "the same command again"}
 	}

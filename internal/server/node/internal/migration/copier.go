@@ -67,7 +67,7 @@ func (c *copier) nearest(k shard.Keyspace, n uint32) string {
 
 // copyAll copies each key at least once.
 func (c *copier) copyAll(ctx context.Context) error {
-	err := c.flushAll(ctx) // waits until the new groups serve, before the first position ages
+	err := c.eachTarget(ctx, c.flush) // waits until the new groups serve, before the first position ages
 	for err == nil && slices.ContainsFunc(c.sources, func(s source) bool { return s.page != nil }) {
 		_, _, err = c.round(ctx, keyRange{})
 	}
@@ -154,10 +154,13 @@ func (c *copier) round(ctx context.Context, keys keyRange) (_ digest, behind boo
 	}
 	responses, err := c.export(ctx, c.from, keys, func(n uint32, r *kvpb.ExportKeysRequest) string {
 		s := c.sources[n]
-		r.Position, r.Page, r.PageBytes = s.position, s.page, roundBytes/c.from.Groups
+		r.Position, r.Page, r.PageBytes, r.Clears = s.position, s.page, roundBytes/c.from.Groups, true
 		r.ChangedBytes = roundBytes << min(s.backlogs, maxBacklogs)
 		return s.node
 	})
+	if err == nil {
+		err = c.eachTarget(ctx, func(ctx context.Context, n uint32) error { return c.clear(ctx, n, responses) })
+	}
 	if err != nil {
 		return digest{}, false, err
 	}
@@ -175,7 +178,34 @@ func (c *copier) round(ctx context.Context, keys keyRange) (_ digest, behind boo
 	for n := range c.targets {
 		c.targets[n].queue = append(c.targets[n].queue, batchesOf(copies[n])...)
 	}
-	return digestOf(responses), behind, c.flushAll(ctx)
+	return digestOf(responses), behind, c.eachTarget(ctx, c.flush)
+}
+
+// clear queues deletes for the keys of a new group that prefix deletes have removed from their old groups.
+func (c *copier) clear(ctx context.Context, n uint32, sources []*kvpb.ExportKeysResponse) error {
+	t := &c.targets[n]
+	for _, s := range sources {
+		for prefix, end := range s.Cleared {
+			for page := &prefix; page != nil && *page < string(end); {
+				if err := c.flush(ctx, n); err != nil {
+					return err
+				}
+				request := &kvpb.ExportKeysRequest{KeyspaceId: c.to.ID, Shard: n, Entry: t.entry, Page: page, PageBytes: roundBytes / c.to.Groups}
+				r, _, err := call(ctx, c.Service, []string{t.node}, "", kvpb.MigrationClient.ExportKeys, request)
+				if err != nil {
+					return err
+				}
+				var deletes []*logpb.KeyCopy
+				for _, k := range r.Page {
+					if k.Key < string(sources[c.from.Shard(k.Key)].Cleared[prefix]) {
+						deletes = append(deletes, &logpb.KeyCopy{Key: k.Key})
+					}
+				}
+				t.queue, page = batchesOf(deletes), r.NextPage
+			}
+		}
+	}
+	return nil
 }
 
 // checkMembers returns an error if a group has had other members since the copy began.
@@ -213,9 +243,9 @@ func (c *copier) advance(s *source, r *kvpb.ExportKeysResponse) error {
 	return nil
 }
 
-// flushAll imports the queues of all new groups. They share links and disks, so the progress of one counts for all.
-func (c *copier) flushAll(ctx context.Context) error {
-	return within(ctx, stepWait, func(ctx context.Context) error { return eachGroup(ctx, c.to, c.flush) })
+// eachTarget calls do for all new groups. They share links and disks, so the progress of one counts for all.
+func (c *copier) eachTarget(ctx context.Context, do func(context.Context, uint32) error) error {
+	return within(ctx, stepWait, func(ctx context.Context) error { return eachGroup(ctx, c.to, do) })
 }
 
 // flush imports the queue of a new group. A batch keeps its number until it is confirmed.

@@ -30,6 +30,7 @@ type job struct {
 	*Service
 	topology       shard.Topology
 	source, target shard.Keyspace // as of topology
+	staging        string         // the name of the copy
 	statuses       map[string]*kvpb.StatusResponse
 	progress       progress
 	switchSent     bool
@@ -40,7 +41,7 @@ func (j *job) run(ctx context.Context) (err error) {
 	j.progress.enter(kvpb.MigrateResponse_PHASE_COPY)
 	log := j.cfg.Logger.With("node", j.cfg.Node, "keyspace", j.source.Name, "mode", j.target.Mode.String(), "groups", j.target.Groups)
 	log.Info("a migration has started")
-	j.target, err = j.cfg.Catalog.BeginMigration(ctx, j.topology, j.target, shard.Migration{SourceID: j.source.ID, Coordinator: j.cfg.Node})
+	j.target, err = j.cfg.Catalog.BeginMigration(ctx, j.topology, j.target, j.staging, shard.Migration{SourceID: j.source.ID, Coordinator: j.cfg.Node})
 	if err == nil {
 		err = j.copyAndSwitch(ctx)
 	}

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"slices"
@@ -129,7 +130,7 @@ func (s *Service) ExportKeys(ctx context.Context, r *kvpb.ExportKeysRequest) (*k
 	if err != nil {
 		return nil, err
 	}
-	out := new(kvpb.ExportKeysResponse)
+	out := &kvpb.ExportKeysResponse{Cleared: make(map[string][]byte)}
 	return out, replica.Export(r.Convert, func(v keycopy.View) (err error) {
 		out.History, out.Position = v.Position()
 		if r.Position != nil {
@@ -151,10 +152,13 @@ func (s *Service) ExportKeys(ctx context.Context, r *kvpb.ExportKeysRequest) (*k
 // exportChanges adds the current state of the keys that have changed. It skips those that a page has yet to reach.
 func exportChanges(v keycopy.View, r *kvpb.ExportKeysRequest, out *kvpb.ExportKeysResponse) (failed error) {
 	seen, size := make(map[string]bool), 0
-	err := v.Changes(r.GetPosition(), func(position uint64, keys ...string) bool {
+	err := v.Changes(r.GetPosition(), func(position uint64, cleared *scan.Range, keys ...string) bool {
 		if size >= int(r.ChangedBytes) {
 			out.Position, out.Behind = position-1, true
 			return false
+		}
+		if cleared != nil {
+			out.Cleared[cleared.From] = []byte(max(cleared.To, string(out.Cleared[cleared.From])))
 		}
 		for _, key := range keys {
 			if seen[key] || r.Page != nil && key >= r.GetPage() {
@@ -168,10 +172,10 @@ func exportChanges(v keycopy.View, r *kvpb.ExportKeysRequest, out *kvpb.ExportKe
 		}
 		return true
 	})
-	if err != nil {
-		return err
+	if len(out.Cleared) > 0 && !r.Clears {
+		return keycopy.ErrGap
 	}
-	return failed
+	return cmp.Or(err, failed)
 }
 
 func exportPage(v keycopy.View, r *kvpb.ExportKeysRequest, out *kvpb.ExportKeysResponse) error {

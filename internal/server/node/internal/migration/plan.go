@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/clusterversion"
@@ -42,7 +43,10 @@ func (s *Service) newJob(ctx context.Context, r *kvpb.MigrateRequest) (_ *job, e
 	if backup.IsStaging(r.GetName()) {
 		return nil, catalog.ErrStaging
 	}
-	if other, _ := j.topology.Keyspace(backup.MigrationName(r.GetName())); other.Migration != nil {
+	if j.staging = backup.MigrationName(j.source.Name); !j.topology.Version.Allows(clusterversion.LongCopyNames) {
+		j.staging = backup.MigrationName(fmt.Sprintf("%.*s", backup.StagedName, j.source.Name)) // all nodes must agree on it
+	}
+	if other, _ := j.topology.Keyspace(j.staging); other.Migration != nil {
 		return nil, inProgress(other.Name, other.Migration.Coordinator)
 	}
 	mode, err := store.ParseMode(cmp.Or(r.GetMode(), j.source.Mode.String()))
@@ -66,6 +70,11 @@ func (j *job) plan(ctx context.Context) (*kvpb.MigrationPlan, error) {
 	state, err := j.confirmSource(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if j.source.Mode == store.CP && j.target.Mode == store.AP {
+		const apValueBytes = 30                                                                                         // for its dot and its stamp
+		keys, _ := j.cfg.Client.Keyspace(j.source.Name).Count(ctx, store.Query{}, client.In(j.cfg.Client.NewSession())) // 0 if it takes too long
+		state.size += apValueBytes * keys
 	}
 	j.target.FirstRevision = firstRevision(max(state.revision, j.source.FirstRevision), j.cfg.Catalog.Clock())
 	plan := &kvpb.MigrationPlan{From: protocol.ToKeyspace(j.source), To: protocol.ToKeyspace(j.target), SizeBytes: state.size}
@@ -94,6 +103,10 @@ func firstRevision(known uint64, now time.Time) uint64 {
 }
 
 func checkSpace(plan *kvpb.MigrationPlan) error {
+	if to := plan.To; plan.From.Mode == store.CP.String() && to.Mode != plan.From.Mode && to.QuotaBytes > 0 && plan.SizeBytes >= to.QuotaBytes {
+		msg := fmt.Sprintf("on ap the keyspace would hold about %s; its quota is %s", format.RoundSize(plan.SizeBytes), format.RoundSize(to.QuotaBytes))
+		return advice.RaiseQuota(to.Name, plan.SizeBytes).On(&store.Error{Code: store.QuotaExceeded, Reason: store.KeyspaceFull, Msg: msg})
+	}
 	for _, s := range plan.Space {
 		if s.AvailableBytes != nil && s.GetAvailableBytes() < s.NeededBytes {
 			return advice.Format("%v", advice.Room(s.Node)).On(&store.Error{

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/singleflight"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/liveconn"
@@ -39,6 +39,7 @@ type Config struct {
 	Replicas  *replicas.Host
 	Topology  *topology.View
 	Sessions  rpc.Sessions
+	Client    *client.Client
 	Peers     peers.Client
 	Dial      func(node string) (kvpb.MigrationClient, error)
 	Transfers func(node string) *liveconn.Transfers // of the connection that Dial uses
@@ -87,9 +88,8 @@ func (s *Service) migrate(ctx context.Context, r *kvpb.MigrateRequest, send func
 	if err := checkSpace(plan); err != nil || r.GetDryRun() {
 		return err
 	}
-	name := backup.MigrationName(r.GetName())
-	if _, taken := s.running.LoadOrStore(name, nil); taken {
-		return inProgress(name, s.cfg.Node)
+	if _, taken := s.running.LoadOrStore(j.staging, nil); taken {
+		return inProgress(j.staging, s.cfg.Node)
 	}
 	// The job has its own goroutine, so that a blocked progress stream cannot extend the pause.
 	ctx, cancel := context.WithCancel(ctx)
@@ -97,7 +97,7 @@ func (s *Service) migrate(ctx context.Context, r *kvpb.MigrateRequest, send func
 	done := make(chan error, 1)
 	go func() {
 		err := j.run(ctx)
-		s.running.Delete(name)
+		s.running.Delete(j.staging)
 		done <- err
 	}()
 	return j.progress.report(send, cancel, done)

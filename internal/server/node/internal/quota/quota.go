@@ -1,6 +1,6 @@
 // Package quota compares the sizes of keyspaces with their quotas.
 //
-// The size of a keyspace is the sum over its groups. A node reads the sizes of its own replicas directly, and polls
+// The size of a keyspace is the sum over its groups. A node reads the sizes of its own replicas directly, and long-polls
 // other nodes for the remaining groups. No write waits for another node, so a quota can be exceeded.
 package quota
 
@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -20,7 +22,7 @@ import (
 )
 
 const (
-	pollEvery = time.Second
+	tick, pollPause = time.Second / 4, time.Second * 3 / 4 // so a node is polled at most once a second
 	// groupsPerCheck is how many groups a check reads on average. A keyspace with more is not measured for each write.
 	groupsPerCheck = 16
 )
@@ -31,14 +33,15 @@ type Config struct {
 	Topology func() shard.Topology
 	Changed  func() <-chan struct{} // returns a channel that is closed at the next change of the topology
 	// Size returns the size of this node's replica of a group, or false if it has no complete one.
-	Size func(store.GroupID) (uint64, bool)
-	// Statuses returns the statuses of the nodes that respond.
-	Statuses func(ctx context.Context, nodes []string) map[string]*kvpb.StatusResponse
+	Size  func(store.GroupID) (uint64, bool)
+	Admin func(node string) (kvpb.AdminClient, error)
 }
 
 // Checker enforces the quotas at one node. It is safe for concurrent use.
 type Checker struct {
-	cfg Config
+	cfg      Config
+	polling  sync.Map // has the nodes with a poll in progress
+	statuses sync.Map // has the last response of each node, or nil after an error
 
 	mu       sync.Mutex
 	reported map[store.GroupID]uint64 // the last sizes from other nodes
@@ -84,7 +87,7 @@ func (c *Checker) Run(ctx context.Context) error {
 		var again <-chan time.Time
 		limited := slices.DeleteFunc(slices.Clone(c.cfg.Topology().Keyspaces), func(k shard.Keyspace) bool { return k.Quota == 0 })
 		if c.poll(ctx, limited); len(limited) > 0 {
-			changed, again = nil, time.After(pollEvery)
+			changed, again = nil, time.After(tick)
 		}
 		select {
 		case <-changed:
@@ -100,7 +103,12 @@ func (c *Checker) Run(ctx context.Context) error {
 func (c *Checker) poll(ctx context.Context, keyspaces []shard.Keyspace) {
 	groups, nodes := c.remoteGroups(keyspaces)
 	newest := make(map[string]*kvpb.ReplicaStatus) // a replica that lags may lack deletes
-	for _, status := range c.cfg.Statuses(ctx, nodes) {
+	for _, node := range nodes {
+		last, _ := c.statuses.Load(node)
+		status, _ := last.(*kvpb.StatusResponse)
+		if _, busy := c.polling.LoadOrStore(node, nil); !busy {
+			go c.ask(ctx, node, status)
+		}
 		for _, r := range status.GetReplicas() {
 			if r.GetReady() && r.GetRevision() >= newest[r.GetGroup()].GetRevision() {
 				newest[r.GetGroup()] = r
@@ -116,6 +124,23 @@ func (c *Checker) poll(ctx context.Context, keyspaces []shard.Keyspace) {
 			c.reported[id] = r.GetSizeBytes()
 		}
 	}
+}
+
+// ask stores the status of a node as soon as its sizes differ from the known ones.
+func (c *Checker) ask(ctx context.Context, node string, known *kvpb.StatusResponse) {
+	if admin, err := c.cfg.Admin(node); err == nil {
+		status, _ := admin.Status(ctx, &kvpb.StatusRequest{KnownSizes: Digest(known)})
+		c.statuses.Store(node, status)
+	}
+	time.AfterFunc(pollPause, func() { c.polling.Delete(node) })
+}
+
+// Digest summarizes the replicas with a quota in a node's status. It is 0 if there are none.
+func Digest(s *kvpb.StatusResponse) (sum uint64) {
+	for _, r := range s.GetReplicas() {
+		sum += min(r.QuotaBytes, 1) * xxhash.Sum64String(fmt.Sprintln(r.Group, r.Ready, r.Revision, r.GetSizeBytes()))
+	}
+	return sum
 }
 
 // remoteGroups returns the groups without a complete replica here, and their other members. It leaves out
