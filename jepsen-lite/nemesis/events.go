@@ -28,7 +28,7 @@ const UpgradeEvent = operator.Upgrade
 func EventMigrates(event string) bool { return event == operator.Reshard || event == operator.Convert }
 
 // ParseEvents parses a list of events, such as "remove,crash", or "all". An empty list has no events. "all" leaves out
-// the migrations, which cannot run with events that lose writes.
+// the migrations, which cannot be checked after a recovery.
 func ParseEvents(list string) ([]string, error) {
 	switch strings.TrimSpace(list) {
 	case "":

@@ -34,8 +34,9 @@ func (o Options) loads() []workload.Config {
 	}
 	if o.migrates() {
 		add(workload.Journal)
-		for i := range loads {
-			loads[i].Migrates = loads[i].AllowsResharding()
+		replaces := slices.Contains(o.Events, "restore") || slices.Contains(o.Events, "delete")
+		for i := range loads { // see "Migration events" in DESIGN.md
+			loads[i].Migrates = loads[i].Workload != "ap-watch" && (!replaces || i != len(loads)-2)
 		}
 	}
 	return loads

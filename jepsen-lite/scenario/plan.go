@@ -27,10 +27,10 @@ func (o Options) CheckPlan(nodes int) error {
 	if o.Backups && len(o.Events) > 0 {
 		return &store.Error{Code: store.Unsupported, Msg: "--backups does not fit --events: the operator saves and restores backups itself", Try: "--events backup,restore"}
 	}
-	if o.migrates() && (o.restores() || o.wipes() || o.losesUnsynced()) {
+	if o.migrates() && (slices.ContainsFunc(o.Faults, nemesis.Restores) || o.losesUnsynced()) {
 		return &store.Error{
-			Code: store.Unsupported, Try: "--nemesis partition,kill --events reshard,convert --durability fsync",
-			Msg: "the events reshard and convert cannot be checked in a run that may lose acknowledged writes",
+			Code: store.Unsupported, Try: "--nemesis partition,kill --events reshard,convert,restore --durability fsync",
+			Msg: "the events reshard and convert cannot be checked with faults that restore all keyspaces, or without fsync",
 		}
 	}
 	for i, load := range o.loads() {

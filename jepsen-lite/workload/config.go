@@ -74,7 +74,7 @@ type Config struct {
 	// Restores means that the faults set cp keyspaces back. The workload lock then has one more client, which
 	// holds locks with a long TTL.
 	Restores bool
-	// Migrates means that the keyspaces get other groups during the load: see AllowsResharding.
+	// Migrates means that the keyspaces get other groups during the load.
 	Migrates bool
 	// OldVersion means that the cluster begins at the first cluster version. There, WATCH of the Redis protocol
 	// notices only on its own connection that an absent key was created and deleted again.

@@ -2,7 +2,6 @@ package workload
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
@@ -11,12 +10,6 @@ import (
 // Journal is the workload that a run adds if the operator migrates keyspaces. It is not one of Names. Its calls work in
 // both modes. The history has them as calls on lww, whose guarantees cp gives too.
 const Journal = "journal"
-
-// AllowsResharding reports whether the groups of a workload's keyspaces may change. The checkers of the other
-// workloads depend on the positions, vectors or leases of fixed groups.
-func (c Config) AllowsResharding() bool {
-	return !slices.Contains([]string{"watch", "lock", "ttl", "ap-watch", "ap-scan"}, c.Workload)
-}
 
 // journalWindow is the number of its latest keys that a client reads and deletes.
 const journalWindow = 16

@@ -29,10 +29,10 @@ func teamPrefix(team int) string { return fmt.Sprintf("t%dk", team+1) }
 func (c Config) keyNames(team int) keyNames {
 	names := keyNames{prefix: teamPrefix(team)}
 	if c.Keyspaces[team%len(c.Keyspaces)].Groups > 1 || c.Migrates {
-		switch c.Workload {
-		case "list-append", "lock", "exactly-once":
+		switch w := c.Workload; {
+		case w == "list-append", w == "lock", w == "exactly-once", w == "watch" && c.Migrates:
 			names.prefix = "{" + names.prefix + "}"
-		case "bank", "scan", "watch", "ap-scan", "ap-watch": // each name is that of a directory
+		case w == "bank", w == "scan", w == "watch", w == "ap-scan", w == "ap-watch": // each name is that of a directory
 			names.prefix, names.suffix = "{"+names.prefix, "}"
 		}
 	}

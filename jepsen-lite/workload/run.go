@@ -47,7 +47,7 @@ func Run(ctx context.Context, target Target, cfg Config, rec *history.Recorder) 
 	processes := cfg.newProcesses(target, rec)
 	over := make(chan struct{})
 	cfg.assignTasks(processes, over)
-	if cfg.Restores && cfg.Workload == "lock" && processes[0].entry() != Redis { // its locks have no fences
+	if cfg.Restores && !cfg.Migrates && cfg.Workload == "lock" && processes[0].entry() != Redis { // its locks have no fences
 		processes = append(processes, cfg.newHolder(target, rec, over))
 	}
 	processes = append(processes, cfg.newLongWatches(processes, over)...)

@@ -21,6 +21,7 @@ type watcher struct {
 	*process
 	space  *shard.Keyspace
 	shard  uint32
+	only   []client.Option // selects the shard if the prefix does not
 	prefix string
 	over   <-chan struct{} // closed when the load has ended
 
@@ -125,7 +126,7 @@ func (w *watcher) read(ctx context.Context, c *client.Client) error {
 		s.level = store.Strong
 	}
 	id := w.invokeAt("", s.call())
-	a, _ := s.scan(ctx, c.Keyspace(w.space.Name), []client.Option{client.In(session), client.InGroup(w.shard), client.WithTimeout(w.timeout)})
+	a, _ := s.scan(ctx, c.Keyspace(w.space.Name), append(w.only, client.In(session), client.WithTimeout(w.timeout)))
 	w.complete(id, a)
 	switch {
 	case a.Outcome != store.OK:
@@ -142,7 +143,7 @@ func (w *watcher) read(ctx context.Context, c *client.Client) error {
 // changes that are still in transit. It reports whether the watch ended without an error.
 func (w *watcher) watchOnce(ctx context.Context, c *client.Client, last bool) bool {
 	id := w.invokeAt("", w.call())
-	err := w.follow(ctx, c, last, func(change client.Change) { w.recordChange(id, change) }, client.InGroup(w.shard))
+	err := w.follow(ctx, c, last, func(change client.Change) { w.recordChange(id, change) }, w.only...)
 	a := answer(store.Proof{}, err)
 	w.lost = w.losesPosition(a.Code)
 	w.complete(id, a)
@@ -154,7 +155,7 @@ func (w *watcher) watchOnce(ctx context.Context, c *client.Client, last bool) bo
 func (w *watcher) losesPosition(code store.Code) bool {
 	switch code {
 	case store.Compacted:
-		return w.space.Mode == store.AP || w.recovers
+		return w.space.Mode == store.AP || w.recovers || w.migrates
 	case store.NoSuchKeyspace, store.TokenMismatch:
 		return w.space.Mode == store.AP && w.recovers
 	case store.WritesLost:

@@ -120,7 +120,7 @@ func (w *wideWatcher) watchAll(ctx context.Context, c *client.Client, last bool)
 func (w *wideWatcher) activate(n uint32) {
 	if !slices.ContainsFunc(w.active, func(one *watcher) bool { return one.shard == n }) {
 		one := w.template
-		one.shard = n
+		one.shard, one.only = n, []client.Option{client.InGroup(n)}
 		w.active = append(w.active, &one)
 	}
 }

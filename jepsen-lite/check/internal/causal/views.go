@@ -98,6 +98,7 @@ func (c *cuts) checkScan(op *history.Op, keys []string, seen vector) (*verdict.V
 	if err != nil {
 		return nil, err
 	}
+	v[closedUpTo] += c.o.r.Migrated[op.Keyspace] // a vector names neither closed actors nor those of former groups
 	for i, page := range op.Vectors {
 		if page != op.Vectors[0] {
 			return verdict.Violationf(nil, "has a page at vector %s, but page %d is at %s", op.Vectors[0], i+1, page), nil
@@ -192,7 +193,7 @@ func (c *cuts) itemValues(k record.Ref, item history.Item) (values []string, wro
 			return nil, nil, err
 		}
 		values = append(values, s.Value)
-		if w := c.o.r.Writers[k][s.Value]; w != nil && c.dots[w].n > 0 && c.dots[w] != d {
+		if w := c.o.r.Writers[k][s.Value]; w != nil && c.dots[w].n > 0 && c.dots[w] != d && !c.o.isCopied(w) {
 			return nil, verdict.Violationf([]*history.Op{w}, "shows %s of %s as %s, and its write is %s", show.Text(s.Value), k, d, c.dots[w]), nil
 		}
 	}

@@ -165,7 +165,7 @@ func newLedger(r *record.Record, keyspace, group string, only bool) *Ledger {
 // belongs reports whether the operation belongs to this group.
 func (l *Ledger) belongs(op *history.Op) bool {
 	if l.migrated {
-		return op.Keyspace == l.keyspace && op.Group != ""
+		return op.Keyspace == l.keyspace && (op.Group != "" || op.Kind == history.Watch)
 	}
 	return op.Keyspace == l.keyspace && (op.Group == l.group || op.Group == "" && l.only)
 }

@@ -191,6 +191,10 @@ func (r *repair) take(ctx context.Context, step advice.Step) error {
 
 // runAdvised runs a command, and records the losses that it announces.
 func (r *repair) runAdvised(ctx context.Context, args []string) error {
+	if len(r.cfg.Reshardable) > 0 && slices.Index(args, "recover") == 1 && args[0] != "node" && EffectOf(r.cfg.Events) == Wipes {
+		r.fatal = errors.New("a recovery cannot be checked in a run with migrations")
+		return r.fatal
+	}
 	switch strings.Join(args[:min(2, len(args))], " ") {
 	case "cluster recover":
 		r.fatal = r.recoverCluster(ctx)
@@ -222,6 +226,7 @@ func (r *repair) runAdvised(ctx context.Context, args []string) error {
 }
 
 func (o *Operator) isOfRun(keyspace string) bool { return slices.Contains(o.cfg.Keyspaces, keyspace) }
+func (o *Operator) migrates(name string) bool    { return slices.Contains(o.cfg.Reshardable, name) }
 
 // startAndWatch starts the nodes, or all that are stopped if none is named. It returns the error of the first that
 // ends within a second.

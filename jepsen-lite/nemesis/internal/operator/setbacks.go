@@ -141,7 +141,7 @@ func (o *Operator) deleteAndRestore(ctx context.Context, r *rand.Rand) {
 		o.saveBackup(ctx, r)
 		_ = sleep.For(ctx, Moment(r))
 	}
-	if from, name := o.setbacks.lastBackup(), pick(r, o.cfg.Keyspaces); from != nil {
+	if from, name := o.setbacks.lastBackup(), pick(r, slices.DeleteFunc(slices.Clone(o.cfg.Keyspaces), o.migrates)); from != nil {
 		o.replace(ctx, name, from.contents, func(ctx context.Context) error {
 			return o.run(ctx, "backup", "restore", from.file, "--keyspace", name)
 		})
@@ -178,7 +178,7 @@ func createFlags(k shard.Keyspace, nodes int) string {
 
 // replace deletes a keyspace, and calls fill to bring it back with the contents of from, which may be nil.
 func (o *Operator) replace(ctx context.Context, keyspace string, from *setback.Backup, fill func(context.Context) error) {
-	if !o.setbacks.mayReplace(keyspace) {
+	if o.migrates(keyspace) || !o.setbacks.mayReplace(keyspace) {
 		return
 	}
 	var announced *setback.Setback
