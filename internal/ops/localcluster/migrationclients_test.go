@@ -478,12 +478,14 @@ func TestWatchAfterAScanReplaysNothingOnAConvertedKeyspace(t *testing.T) {
 
 func TestEmptiedKeyspaceCanBeWatchedAfterAMigration(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
-		s, _ := migrationSite(t, 0, client.KeyspaceConfig{Mode: store.AP, Durability: store.Memory})
+		s, k := migrationSite(t, 0, client.KeyspaceConfig{Mode: store.AP, Durability: store.Memory})
+		s.must(k.Put(s.ctx(), "lost", nil))
 		s.migrate("", 2)
 		(&twin{site: s}).restartAll()
 		for _, at := range []string{"", "n1"} {
 			s.must(s.jobsAt(at).Watch(s.ctx(), store.WatchQuery{All: true}))
 		}
+		s.must(nil, putBatch(s.ctx(), k, "")) // the client's own session continues despite its loss
 	})
 }
 

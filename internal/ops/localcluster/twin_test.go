@@ -14,28 +14,27 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// twinCase is a keyspace, the layout from which its twin migrates, and the way in which both lose writes later.
+// twinCase is a keyspace, and the layout from which its twin migrates.
 type twinCase struct {
 	cfg        client.KeyspaceConfig
 	fromMode   store.Mode
 	fromGroups uint32
-	lose       func(*twin)
 }
 
 func TestMigratedKeyspaceBehavesLikeItsTwin(t *testing.T) {
-	compareTwins(t, twinCase{client.KeyspaceConfig{Mode: store.CP, Groups: 2}, store.CP, 1, (*twin).rollBack}, 1)
+	compareTwins(t, twinCase{client.KeyspaceConfig{Mode: store.CP, Groups: 2}, store.CP, 1}, 1)
 }
 
 func TestTwinsOfEveryKind(t *testing.T) {
 	linktest.Long(t)
 	type config = client.KeyspaceConfig
 	for name, tc := range map[string]twinCase{
-		"cp":           {config{Mode: store.CP, Groups: 3, Replicas: 1}, store.CP, 2, (*twin).recoverGroup},
-		"cp, merged":   {config{Mode: store.CP, Groups: 1}, store.CP, 3, (*twin).rollBack},
-		"to cp":        {config{Mode: store.CP, Groups: 2}, store.AP, 2, (*twin).rollBack},
-		"to ap":        {config{Mode: store.AP, Groups: 3, Replicas: 1}, store.CP, 1, (*twin).recoverGroup},
-		"siblings":     {config{Mode: store.AP, Policy: store.Siblings, Groups: 2, Replicas: 1}, store.AP, 3, (*twin).recoverGroup},
-		"ap in memory": {config{Mode: store.AP, Durability: store.Memory, Groups: 4}, store.AP, 1, (*twin).restartAll},
+		"cp":           {config{Mode: store.CP, Groups: 3, Replicas: 1}, store.CP, 2},
+		"cp, merged":   {config{Mode: store.CP, Groups: 1}, store.CP, 3},
+		"to cp":        {config{Mode: store.CP, Groups: 2}, store.AP, 2},
+		"to ap":        {config{Mode: store.AP, Groups: 3, Replicas: 1}, store.CP, 1},
+		"siblings":     {config{Mode: store.AP, Policy: store.Siblings, Groups: 2, Replicas: 1}, store.AP, 3},
+		"ap in memory": {config{Mode: store.AP, Durability: store.Memory, Groups: 4}, store.AP, 1},
 	} {
 		seed := rand.Uint64()
 		t.Run(name, func(t *testing.T) { compareTwins(t, tc, seed) })
@@ -87,7 +86,7 @@ func runTwin(t *testing.T, tc twinCase, mode store.Mode, groups uint32, seed uin
 	w.results = nil // the modes have differed until now
 	for _, event := range []func(*twin){
 		(*twin).fillQuota,
-		func(w *twin) { tc.lose(w); w.renewWriteSessions(); w.grant("worker", "b/", "read") },
+		func(w *twin) { w.loseWrites(tc.cfg); w.grant("worker", "b/", "read") },
 		(*twin).replaceByBackup,
 	} {
 		event(w)
@@ -185,9 +184,17 @@ func (w *twin) call(k *client.Keyspace, redis func(string) string, all bool) {
 	calls[w.rng.IntN(len(calls))]()
 }
 
-// renewWriteSessions uses up the one SessionExpired that each node may get from a group after a loss.
-func (w *twin) renewWriteSessions() {
-	for _, node := range w.Nodes() {
+// loseWrites causes the kind of loss that fits the keyspace.
+func (w *twin) loseWrites(cfg client.KeyspaceConfig) {
+	switch {
+	case cfg.Durability == store.Memory:
+		w.restartAll()
+	case cfg.Replicas == 1:
+		w.recoverOneGroup()
+	default:
+		w.rollBack()
+	}
+	for _, node := range w.Nodes() { // each may get one SessionExpired from each group
 		k := w.jobsAt(node)
 		for _, key := range twinKeys {
 			_, _ = k.Delete(w.ctx(), "{"+key+"}")
@@ -204,8 +211,8 @@ func (w *twin) fillQuota() {
 	time.Sleep(2 * time.Second)
 }
 
-// recoverGroup loses a group of one replica, and recovers it from a backup that lacks the last writes.
-func (w *twin) recoverGroup() {
+// recoverOneGroup loses a group of one replica, and recovers it from a backup that lacks the last writes.
+func (w *twin) recoverOneGroup() {
 	var file bytes.Buffer
 	w.must(w.client().SaveBackup(w.ctx(), &file, client.BackupConfig{}))
 	w.operate(true)

@@ -71,7 +71,7 @@ func TestAlterExplainsAndChanges(t *testing.T) {
 		want("alter ks --mode ap --dry-run", "", "Strong reads", "w=local", "!{tag}")
 		want("alter ks --groups 2 --yes --timeout 200ms", store.Unavailable, "timed out; the migration was aborted")
 		want("alter ks --groups 1", "", "already cp with 1 group")
-		want("alter ks --groups 2 --yes", "", "cp, 2 groups", "!read-only")
+		want("alter ks --groups 2 --yes", "", "cp, 2 groups", "kvctl backup save", "!read-only")
 		want("alter ks --read-only", "", "it is read-only")
 		want("alter ks --mode ap --w all --yes", "", "ap, 2 groups", "!w=local")
 		want("alter ks --mode ap --w all --yes", "", "already")

@@ -11,8 +11,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/scan"
+	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 )
@@ -177,5 +181,21 @@ func TestDeletePrefixEqualsDeletesOfEachKey(t *testing.T) {
 		if tested = reloaded(t, tested, round%2 == 0); !reflect.DeepEqual(contentsOf(t, tested), want) {
 			t.Fatalf("round %d: the states differ after loading", round)
 		}
+	}
+}
+
+func TestExportedPrefixDeleteEndsAtItsBudget(t *testing.T) {
+	m := startedWith(t, engine.Config{Memory: true}, recent.NewBudget(0))
+	var puts []*logpb.Command
+	for i := range maxEvents + 3 {
+		puts = append(puts, &logpb.Command{Op: logpb.Command_OP_PUT, Key: fmt.Sprintf("k%05d", i)})
+	}
+	deleted := applyEach(t, m, puts, deletion("k", (maxEvents+1)*minKeyCost), puts[:1])[1]
+	var got *scan.Range
+	err := m.Export(true, func(v keycopy.View) error {
+		return v.Changes(deleted.Revision-1, func(_ uint64, cleared *scan.Range, _ ...string) bool { got = cleared; return false })
+	})
+	if want := (scan.Range{From: "k", To: puts[maxEvents+1].Key}); err != nil || got == nil || *got != want {
+		t.Errorf("the delete has cleared %v, want %v: %v", got, want, err)
 	}
 }
