@@ -117,13 +117,24 @@ func (e Entry) assignPorts(p *Process, first int) (err error) {
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
 // freePort returns a free address on 127.0.0.1 that no node of the entry has. Its port is below those that systems
-// use for outgoing connections, so that it is still free at a restart.
+// use for outgoing connections, so that it is still free at a restart. Nothing reserves it until the node starts,
+// so it follows the entry's ports if it can: two ranges collide far more rarely than scattered ports.
 func (e Entry) freePort() (string, error) {
 	const first, last = 12000, 32000
-	for range 200 {
-		if addr := loopback(first + rand.IntN(last-first)); !e.hasAddress(addr) && tryBind(addr) == nil {
-			return addr, nil
+	port := first + rand.IntN(last-first)
+	for _, p := range e.Nodes {
+		if at, err := netip.ParseAddrPort(p.Listen); err == nil && len(e.Removed) == 0 { // a removed node's ports are unknown
+			port = int(at.Port())
 		}
+	}
+	for range 200 {
+		for e.hasAddress(loopback(port)) {
+			port++
+		}
+		if first <= port && port < last && tryBind(loopback(port)) == nil {
+			return loopback(port), nil
+		}
+		port = first + rand.IntN(last-first)
 	}
 	return "", &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("found no free port between %d and %d", first, last)}
 }
