@@ -36,7 +36,7 @@ func (o Options) loads() []workload.Config {
 		add(workload.Journal)
 		replaces := slices.Contains(o.Events, "restore") || slices.Contains(o.Events, "delete")
 		for i := range loads { // see "Migration events" in DESIGN.md
-			loads[i].Migrates = loads[i].Workload != "ap-watch" && (!replaces || i != len(loads)-2)
+			loads[i].Migrates = loads[i].AllowsResharding() && (!replaces || i != len(loads)-2)
 		}
 	}
 	return loads

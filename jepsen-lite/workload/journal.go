@@ -11,6 +11,10 @@ import (
 // both modes. The history has them as calls on lww, whose guarantees cp gives too.
 const Journal = "journal"
 
+// AllowsResharding reports whether the groups of a workload's keyspaces may change. The checker of ap watches
+// depends on the positions of fixed groups.
+func (c Config) AllowsResharding() bool { return c.Workload != "ap-watch" }
+
 // journalWindow is the number of its latest keys that a client reads and deletes.
 const journalWindow = 16
 
