@@ -386,10 +386,10 @@ func (noFloor) Prove(_ context.Context, _ store.GroupID, seen token.Deps, _ toke
 	return seen, nil
 }
 
-func (noFloor) Sign(store.GroupID, store.Entry, store.Deps, token.Token) []byte { return nil }
+func (noFloor) Sign(store.GroupID, store.Entry, token.Entries, token.Token) []byte { return nil }
 
 func (noFloor) Fit(_ context.Context, _ store.GroupID, proved token.Deps, _ int) (token.Deps, error) {
 	return proved, nil
 }
 
-func (noFloor) Shorten(deps store.Deps, _ bool) store.Deps { return deps }
+func (noFloor) Shorten(deps token.Deps, _ bool) token.Deps { return deps }

@@ -129,7 +129,7 @@ func (c *Client) predatesMigration(token string, ks shard.Keyspace, n uint32) bo
 		return false
 	}
 	t := c.router.Topology()
-	return !s.tok.All().Select(func(g store.GroupID) bool { return ks.MigratedFrom(g.Keyspace) && !listed(t, g.Keyspace) }).Empty()
+	return !s.tok.All().Entries.Select(func(g store.GroupID) bool { return ks.MigratedFrom(g.Keyspace) && !listed(t, g.Keyspace) }).Empty()
 }
 
 // wasMigrated reports whether the client knows that a migration has replaced the keyspace.

@@ -345,7 +345,7 @@ func (o *ownSession) check() (ordered bool) {
 }
 
 // lose removes lost writes from the session, and reports whether it did.
-func (o *ownSession) lose(checked token.Deps, m missingWrites) bool {
+func (o *ownSession) lose(checked token.Token, m missingWrites) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.session.giveUp(checked, m) != nil {

@@ -171,7 +171,7 @@ func TestSessionOfTooManyGroupsIsRefusedBeforeTheWrite(t *testing.T) {
 		}
 		c := w.open(nil)
 		s := c.NewSession()
-		for group, entry := range full.All().All() {
+		for group, entry := range full.All().Entries.All() {
 			part := token.Token{Cluster: clusterID, Epoch: 1}
 			must(t, part.Read(group, entry))
 			must(t, s.Join(part.String()))

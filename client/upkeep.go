@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -19,20 +20,20 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// A session has an entry for each group that it has used. When there are many, a node shortens it: entries
+// A session has an entry for each group that it has used. When they take much space, a node shortens it: entries
 // that all replicas hold are dropped, and others are stored in the catalog and replaced by its revision.
 
 const (
-	// What a node could not shorten is sent again after so many more groups, or after this time.
-	compactAgainGroups = 16
-	compactAgainAfter  = time.Second
+	// What a node could not shorten is sent again after so many more bytes, or after this time.
+	compactAgainBytes = 200
+	compactAgainAfter = time.Second
 )
 
 // compaction is the state of the shortening of a session.
 type compaction struct {
 	running chan struct{} // closed when the request in progress has ended; nil if there is none
 	ended   time.Time     // of the last one
-	left    int           // groups after it
+	left    int           // bytes after it
 }
 
 // compactIfDue shortens a large session after a call. It keeps the entries of one keyspace, unless that is
@@ -44,14 +45,15 @@ func (c *Client) compactIfDue(ctx context.Context, s *Session, keep uint64) {
 	s.mu.Lock()
 	size := s.tok.Size()
 	if mutant.ForgetGiveUp {
-		size = s.tok.All().Size()
+		size.Groups += s.tok.GivenUp().Size().Groups
 	}
-	last := s.compaction
-	due := size.Exceeds(token.Large) && last.running == nil &&
-		(size.Groups >= last.left+compactAgainGroups || time.Since(last.ended) >= compactAgainAfter)
-	if due && s.own == nil && size.Components <= token.Large.Components {
-		due = !c.router.SpansRegions() // a shorter token is not worth the wait
+	last, limit := s.compaction, token.Full
+	if s.own != nil {
+		limit = token.Large
 	}
+	due := size.Exceeds(limit, false) && last.running == nil && // most calls need no look at the topology
+		(size.Bytes >= last.left+compactAgainBytes || time.Since(last.ended) >= compactAgainAfter) &&
+		size.Exceeds(limit, c.router.Topology().Version.Allows(clusterversion.ManyGroupDeps) && !token.ShortensEarly(ctx))
 	if due {
 		s.compaction.running = make(chan struct{})
 	}
@@ -120,14 +122,12 @@ func (c *Client) compact(ctx context.Context, s *Session, keep uint64) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		close(s.compaction.running)
-		s.compaction = compaction{ended: time.Now(), left: s.tok.Size().Groups}
+		s.compaction = compaction{ended: time.Now(), left: s.tok.Size().Bytes}
 	}()
 	tok := s.snapshot()
-	entries := tok.All().Select(func(group store.GroupID) bool { return group.Keyspace != keep })
-	if !mutant.ForgetGiveUp { // a node would drop these records, like the entries of deleted groups
-		entries = entries.Beyond(tok.GivenUp())
-	}
-	for part := range entries.Split() {
+	seen := tok.All()
+	seen.Entries = seen.Entries.Select(func(group store.GroupID) bool { return group.Keyspace != keep })
+	for part := range seen.Split() {
 		response := new(kvpb.CompactSessionResponse)
 		if err := c.askAboutSession(ctx, "compact session", kvpb.KV_CompactSession_FullMethodName, &tok, part, "", response); err != nil {
 			s.noteError(err)
@@ -139,7 +139,9 @@ func (c *Client) compact(ctx context.Context, s *Session, keep uint64) error {
 			return err
 		}
 		s.mu.Lock()
-		s.tok.Replace(drop, add)
+		if s.tok.Replace(drop, add); mutant.ForgetGiveUp {
+			s.tok.ForgetGivenUp(tok.GivenUp())
+		}
 		s.mu.Unlock()
 	}
 	return nil
@@ -198,24 +200,21 @@ func (c *Client) GiveUp(ctx context.Context, s *Session) ([]Missing, error) {
 	return list, nil
 }
 
-func (s *Session) giveUp(checked token.Deps, m missingWrites) error {
+func (s *Session) giveUp(checked token.Token, m missingWrites) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := s.tok.GiveUp(m.Group, checked, m.held)
-	s.tok.LimitGivenUp(s.tok.GivenUp().Within(checked))
-	return err
+	return s.tok.GiveUp(m.Group, checked, m.held)
 }
 
-// checkSession returns the session's dependencies, and those of them that a node cannot reach. It
+// checkSession returns a copy of the session's token, and its writes that a node cannot reach. It
 // asks the preferred node first.
-func (c *Client) checkSession(ctx context.Context, s *Session, preferred string) (token.Deps, []missingWrites, error) {
+func (c *Client) checkSession(ctx context.Context, s *Session, preferred string) (token.Token, []missingWrites, error) {
 	tok := s.snapshot()
 	var missing []missingWrites
-	checked := tok.All()
-	for part := range checked.Split() {
+	for part := range tok.All().Split() {
 		response := new(kvpb.CheckSessionResponse)
 		if err := c.askAboutSession(ctx, "check session", kvpb.KV_CheckSession_FullMethodName, &tok, part, preferred, response); err != nil {
-			return checked, nil, err
+			return tok, nil, err
 		}
 		t := c.router.Topology()
 		for _, m := range response.GetMissing() {
@@ -224,7 +223,7 @@ func (c *Client) checkSession(ctx context.Context, s *Session, preferred string)
 			missing = append(missing, missingWrites{Missing{ks.Name, group, m.GetLost(), m.GetNodes()}, m.GetHeld()})
 		}
 	}
-	return checked, missing, nil
+	return tok, missing, nil
 }
 
 type sessionResponse interface {

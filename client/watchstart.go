@@ -109,11 +109,11 @@ func (c *Client) resumePosition(since string, keyspaceID uint64) (*Session, erro
 		return nil, err
 	}
 	topology, deleted := c.router.Topology(), false
-	for group := range s.tok.All().All() {
+	for group := range s.tok.All().Entries.Groups() {
 		if group.Keyspace == keyspaceID {
 			return s, nil
 		}
-		if group.Keyspace != store.CatalogKeyspace && group.Keyspace < keyspaceID && !listed(topology, group.Keyspace) {
+		if group.Keyspace < keyspaceID && !listed(topology, group.Keyspace) {
 			deleted = true
 		}
 	}

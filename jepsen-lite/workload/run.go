@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -42,6 +43,9 @@ func Run(ctx context.Context, target Target, cfg Config, rec *history.Recorder) 
 	}
 	if len(cfg.Keyspaces) == 0 {
 		return Stats{}, errors.New("workload: the config has no keyspaces")
+	}
+	if cfg.Workload == namedSessions || cfg.Workload == "many-groups" {
+		ctx = token.ShortenEarly(ctx)
 	}
 	cfg.began = time.Now()
 	processes := cfg.newProcesses(target, rec)

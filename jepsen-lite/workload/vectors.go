@@ -37,15 +37,15 @@ func givenUp(before, after string, missing []client.Missing) (list []history.Giv
 	if errWas != nil || errIs != nil {
 		return nil
 	}
-	for group, entry := range was.All().Beyond(is.All()).All() {
-		i := slices.IndexFunc(missing, func(m client.Missing) bool { return m.Group == group })
-		if i < 0 {
+	dropped := was.All().Beyond(is.All())
+	for i, m := range missing {
+		if slices.ContainsFunc(missing[:i], func(earlier client.Missing) bool { return earlier.Group == m.Group }) {
 			continue
 		}
-		components, _ := token.DecodeEntry(entry) // it was encoded just now
+		components, _ := token.DecodeEntry(dropped.Of(m.Group)) // it was encoded just now
 		for _, c := range components {
 			list = append(list, history.GivenUp{
-				Group: group.String(), Writer: fmt.Sprintf("%016x", c.ID), UpTo: c.N, Lost: missing[i].Lost && len(missing[i].Nodes) == 0,
+				Group: m.Group.String(), Writer: fmt.Sprintf("%016x", c.ID), UpTo: c.N, Lost: m.Lost && len(m.Nodes) == 0,
 			})
 		}
 	}

@@ -14,13 +14,14 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// putKeys writes the keys 0 to n-1 with a prefix, and returns the node that took each.
+// putKeys writes the keys 0 to n-1 with a prefix, and returns the node that took each. The session is shortened
+// beyond 24 groups.
 func putKeys(t *testing.T, k *client.Keyspace, prefix string, n int, opts ...client.Option) map[string]string {
 	t.Helper()
 	nodes := make(map[string]string)
 	for i := range n {
 		key := fmt.Sprint(prefix, i)
-		r, err := k.Put(within(t, 5*time.Second), key, []byte("v"), opts...)
+		r, err := k.Put(token.ShortenEarly(within(t, 5*time.Second)), key, []byte("v"), opts...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -29,7 +30,7 @@ func putKeys(t *testing.T, k *client.Keyspace, prefix string, n int, opts ...cli
 	return nodes
 }
 
-// A session of so many groups is shortened, and its groups spill their dependencies into the floor.
+// A session of so many groups is shortened, and leaves its writes in the floor.
 func TestLossIsReportedToASessionOfManyGroups(t *testing.T) {
 	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
@@ -76,9 +77,9 @@ func TestLossInTheFloorStopsNoOtherHolderOfAMark(t *testing.T) {
 		written := putKeys(t, carts, "k", 100, client.In(author))
 		seen, errParse := token.Parse(author.Token())
 		onlyMark := token.Token{Cluster: seen.Cluster, Epoch: seen.Epoch}
-		onlyMark.Learn(store.GroupID{}, seen.Mark())
+		onlyMark.Learn(store.GroupID{}, token.Deps{Mark: seen.Spilled().Mark})
 		other, errResume := cl.ResumeSession(onlyMark.String())
-		if err := errors.Join(errParse, errResume); err != nil || seen.Mark().Empty() {
+		if err := errors.Join(errParse, errResume); err != nil || seen.Spilled().Mark.Empty() {
 			t.Fatalf("the author has no mark: %v", err)
 		}
 

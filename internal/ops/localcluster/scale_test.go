@@ -226,15 +226,13 @@ func (c *largeCluster) busyCosts() []cost {
 	time.Sleep(10 * time.Second)
 	_, callBytes := calls()
 	puts := float64(len(c.keys))
-	// This limit is absolute. The smaller cluster finishes its puts before the first round of background spills, so
-	// its count varies between 0.1 and 0.3.
-	const maxCatalogWrites = 0.6
 	catalogWrites := float64(statusOf(c.t, c, "n1").GetCatalog()-revision) / puts
 	c.t.Logf("%d nodes write to the catalog %.2f times per put", len(c.Nodes()), catalogWrites)
-	if catalogWrites > maxCatalogWrites {
-		c.t.Errorf("want at most %.1f catalog writes per put", maxCatalogWrites)
+	return []cost{
+		{"busy: bytes of calls between nodes per put", callBytes / puts, 3},
+		// The smaller cluster may need no write at all, which is no base for a ratio.
+		{"busy: catalog writes per put, at least 0.1", max(catalogWrites, 0.1), 2},
 	}
-	return []cost{{"busy: bytes of calls between nodes per put", callBytes / puts, 3}}
 }
 
 // awaitSuccessor waits until the catalog has another leader. A session that uses many groups needs one.

@@ -44,6 +44,22 @@ func (s *site) parse(session *client.Session) token.Token {
 	return tok
 }
 
+func TestNamedSessionIsShortenedByItsSize(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s := &site{Memory: memory(t, 1), t: t}
+		create(t, s, &kvpb.CreateKeyspaceRequest{Name: "wide", Mode: "ap", Groups: 180})
+		c := s.client()
+		session, longest := c.NewSession(), 0
+		for i := range 600 {
+			s.must(c.Keyspace("wide").Put(s.ctx(), fmt.Sprint(i), nil, client.In(session)))
+			longest = max(longest, len(session.Token()))
+		}
+		if longest < 2400 || longest > 2800 { // token.Full in base64
+			t.Errorf("the longest token has %d characters", longest)
+		}
+	})
+}
+
 func TestShortenedSessionKeepsWhatItHasGivenUp(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		s := newSite(t)
@@ -60,7 +76,7 @@ func TestShortenedSessionKeepsWhatItHasGivenUp(t *testing.T) {
 			t.Fatalf("GiveUp returns %v, %v", missing, err)
 		}
 
-		s.must(c.Keyspace("wide").Count(s.ctx(), store.Query{}, in))
+		s.must(c.Keyspace("wide").Count(token.ShortenEarly(s.ctx()), store.Query{}, in))
 		putKeys(t, c.Keyspace("wide"), "k", 80, in)
 		s.must(c.Keyspace("jobs").Get(s.ctx(), "k", in))
 
@@ -102,7 +118,7 @@ func TestGiveUpKeepsTheMarkWhileAnotherGroupIsDown(t *testing.T) {
 
 		s.must(c.GiveUp(s.ctx(), session))
 
-		if tok := s.parse(session); tok.Mark().Empty() {
+		if tok := s.parse(session); tok.Spilled().Mark.Empty() {
 			t.Error("the session has given up its mark, and with it the writes that n1 and n2 hold")
 		}
 	})
@@ -122,8 +138,8 @@ func TestEarlierClientGetsNoReceiptWhileItsTokenHasRoom(t *testing.T) {
 			r, err := kv.CompactSession(s.ctx(), &kvpb.SessionRequest{Cluster: tok.Cluster, Epoch: tok.Epoch, Entries: tok.All().Encode(), RenewsReceipts: renews})
 			s.must(nil, err)
 			added, err := token.DecodeDeps(r.GetAdd())
-			if s.must(nil, err); (len(added.Receipts()) > 0) != renews {
-				t.Errorf("with renews_receipts %v, the session gets receipts for %v", renews, added.Receipts())
+			if s.must(nil, err); (len(added.Receipts) > 0) != renews {
+				t.Errorf("with renews_receipts %v, the session gets receipts for %v", renews, added.Receipts)
 			}
 		}
 	})
@@ -180,7 +196,12 @@ func TestRestartsDoNotLengthenTokensOfAKeyspaceInMemory(t *testing.T) {
 			in := client.In(session)
 			s.must(cache.Get(s.ctx(), "n10", in))
 			tok := s.parse(session)
-			if got := tok.Size().Components; got != 3 {
+			var got int
+			for _, entry := range tok.All().Entries.All() {
+				components, _ := token.DecodeEntry(entry)
+				got += len(components)
+			}
+			if got != 3 {
 				t.Fatalf("life %d: the token has %d components, want only the three of closures", life, got)
 			}
 
@@ -211,10 +232,10 @@ func TestShortenedSessionOutlastsRestartsAndIsToldOfALoss(t *testing.T) {
 		time.Sleep(time.Second)
 		s.restartEach(0)
 		time.Sleep(22 * time.Second)
-		s.must(cache.Count(s.ctx(), store.Query{}, in))
+		s.must(cache.Count(token.ShortenEarly(s.ctx()), store.Query{}, in))
 		time.Sleep(time.Second)
-		s.must(cache.Get(s.ctx(), "k0", in))
-		if tok := s.parse(session); tok.Size().Exceeds(token.Small) {
+		s.must(cache.Get(token.ShortenEarly(s.ctx()), "k0", in))
+		if tok := s.parse(session); !tok.All().Entries.Size().IsSmall() {
 			t.Fatalf("the token has the size %+v", tok.Size())
 		}
 

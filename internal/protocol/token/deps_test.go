@@ -3,6 +3,8 @@ package token
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"reflect"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -13,7 +15,12 @@ import (
 // manyDeps draws of few groups, cp and ap, so that what is drawn overlaps.
 func manyDeps() *rapid.Generator[Deps] {
 	return rapid.Custom(func(t *rapid.T) Deps {
-		var d Deps
+		small := rapid.Uint64Range(0, 2)
+		d := Deps{
+			Mark:     Mark{small.Draw(t, "epoch"), small.Draw(t, "revision")},
+			Receipts: rapid.MapOfN(rapid.Uint64Range(2, 3), small, 0, 2).Draw(t, "receipts"),
+			Losses:   rapid.MapOfN(rapid.Uint64Range(2, 3), rapid.Uint64Range(1, 2), 0, 2).Draw(t, "losses"),
+		}
 		for range rapid.IntRange(0, 4).Draw(t, "entries") {
 			group := store.GroupID{Keyspace: rapid.Uint64Range(2, 3).Draw(t, "keyspace"), Shard: uint32(rapid.IntRange(0, 1).Draw(t, "shard"))}
 			id := rapid.Uint64Range(0, 2).Draw(t, "epoch")
@@ -138,19 +145,19 @@ func TestSessionTellsWhatItHasSeenOfOthersAndLearns(t *testing.T) {
 func TestGroupDependsOnFewGroupsAndActors(t *testing.T) {
 	var d Deps
 	for i := range uint64(MaxGroups) {
-		if err := d.Check(); err != nil {
+		if err := d.CheckLimits(false); err != nil {
 			t.Fatalf("%d groups: %v", i, err)
 		}
 		d = d.Join(depsOf(t, store.GroupID{Keyspace: 2 + i}, Component{0, 1}))
 	}
-	if err := d.Check(); !errors.Is(err, store.TooLarge) {
+	if err := d.CheckLimits(false); !errors.Is(err, store.TooLarge) {
 		t.Errorf("%d groups: %v", MaxGroups, err)
 	}
 	var long []Component
 	for i := range uint64(MaxBytes / 16) {
 		long = append(long, Component{MaxEpoch + i, 1})
 	}
-	if err := depsOf(t, store.GroupID{Keyspace: 2}, long...).Check(); !errors.Is(err, store.TooLarge) {
+	if err := depsOf(t, store.GroupID{Keyspace: 2}, long...).CheckLimits(false); !errors.Is(err, store.TooLarge) {
 		t.Errorf("%d actors: %v", len(long), err)
 	}
 }
@@ -160,7 +167,7 @@ func TestEachPartOfManyDependenciesCanBeSent(t *testing.T) {
 		var all, joined Deps
 		for keyspace := range uint64(2000) {
 			for id := range actors {
-				all.add(dependency{store.GroupID{Keyspace: keyspace}, Component{MaxEpoch + id, 1 << 63}})
+				all.Entries.add(dependency{store.GroupID{Keyspace: 2 + keyspace}, Component{MaxEpoch + id, 1 << 63}})
 			}
 		}
 		for part := range all.Split() {
@@ -188,8 +195,32 @@ func TestDependenciesOfManyActorsAreCrowded(t *testing.T) {
 		}
 		d, err := DepsOf(group, EncodeEntry(components))
 		must(t, err)
-		if got := d.Size().Exceeds(Large); got != want {
+		if got := d.Entries.Size().Exceeds(Large, true); got != want {
 			t.Errorf("with %d actors, crowded is %v", actors, got)
 		}
+	}
+}
+
+// Earlier releases join and compare the encoded entries, and replicas of both must agree.
+func TestTypedDependenciesBehaveLikeTheirEncoding(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		a, b := manyDeps().Draw(t, "a"), manyDeps().Draw(t, "b")
+		switch x, y := a.pack(), b.pack(); {
+		case !same(a.Join(b), unpack(x.Join(y))):
+			t.Error("the joins differ")
+		case !same(a.Beyond(b), unpack(x.Beyond(y))) || !same(a.Within(b), unpack(x.Within(y))):
+			t.Error("the comparisons differ")
+		case !a.Empty() && x.Size().Bytes != len(a.Encode()):
+			t.Errorf("the size of %x is %+v", a.Encode(), x.Size())
+		}
+	})
+}
+
+func TestDependenciesKeepTheirEncoding(t *testing.T) {
+	d := Deps{depsOf(t, orders, Component{1, 9}).Entries, Mark{1, 5}, Counts{3: 1}, Counts{3: 2}}
+	const want = "03" + "010017" + "02" + "000000000000000105" + "0000000100000003ffffffff0f" +
+		"02000a" + "01000000000000000109" + "0380808080040a" + "01000000000000000002"
+	if got, err := DecodeDeps(d.Encode()); fmt.Sprintf("%x", d.Encode()) != want || !reflect.DeepEqual(got, d) {
+		t.Errorf("%x is decoded as %+v, %v", d.Encode(), got, err)
 	}
 }

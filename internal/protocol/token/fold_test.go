@@ -108,7 +108,7 @@ func TestFoldedTokenAsksForAsMuch(t *testing.T) {
 		left, _ := DecodeEntry(tok.For(group, store.LevelDefault))
 		for _, c := range left {
 			var m progress
-			if i, known := tok.search(group, c.ID); known {
+			if i, known := tok.seen.search(group, c.ID); known {
 				m = tok.seen[i]
 			}
 			had, _ := DecodeEntry(sent)

@@ -9,15 +9,8 @@ import (
 // This file has the operations of a token that span groups: passing on and learning dependencies,
 // shortening, and giving up writes that cannot be reached.
 
-// givenUpBit is set in the shard of a group that does not exist. Its components record what the session has
-// given up of the group without the bit: read is the number that was given up, and write the number that
-// was kept. Nodes treat it as a deleted group.
-const givenUpBit = 1 << 31
-
-// maxGivenUp is how many such components a token keeps. They take less than half of MaxBytes.
+// maxGivenUp is how many records of given-up writes a token keeps. They take less than half of MaxBytes.
 const maxGivenUp = 64
-
-func (m progress) isGivenUp() bool { return m.group.Shard&givenUpBit != 0 }
 
 func (m progress) dependency() dependency {
 	return dependency{m.group, Component{m.id, max(m.read, m.write)}}
@@ -26,18 +19,18 @@ func (m progress) dependency() dependency {
 // Clone returns a copy that can be changed independently.
 func (t *Token) Clone() Token {
 	u := *t
-	u.seen = slices.Clone(t.seen)
+	u.seen, u.givenUp = slices.Clone(t.seen), slices.Clone(t.givenUp)
 	return u
 }
 
 // Only returns the part of the token that a read of one group needs: the entries of the group and of the catalog,
 // and what was given up, so that the answer does not bring it back. The result must not be changed.
 func (t *Token) Only(group store.GroupID) *Token {
-	other := func(m progress) bool { return m.group != group && m.group != store.CatalogGroup && !m.isGivenUp() }
+	other := func(m progress) bool { return m.group != group && m.group != store.CatalogGroup }
 	if !slices.ContainsFunc(t.seen, other) {
 		return t
 	}
-	part := &Token{Cluster: t.Cluster, Epoch: t.Epoch}
+	part := &Token{Cluster: t.Cluster, Epoch: t.Epoch, givenUp: t.givenUp}
 	for _, m := range t.seen {
 		if !other(m) {
 			part.seen = append(part.seen, m)
@@ -46,48 +39,55 @@ func (t *Token) Only(group store.GroupID) *Token {
 	return part
 }
 
-// All returns everything that the token names.
-func (t *Token) All() Deps {
-	d := Deps{make([]dependency, 0, len(t.seen))}
-	for _, m := range t.seen {
-		d.add(m.dependency())
+// entries returns the components of the groups for which keep returns true.
+func (v vector) entries(keep func(store.GroupID) bool) (d Entries) {
+	for i, m := range v {
+		if keep(m.group) {
+			d.list = slices.Grow(d.list, len(v)-i)
+			d.add(m.dependency())
+		}
 	}
 	return d
 }
 
-// GivenUp returns the records of what the session has given up.
-func (t *Token) GivenUp() Deps {
-	return t.All().Select(func(group store.GroupID) bool { return group.Shard&givenUpBit != 0 })
+// drop removes the components that d covers.
+func (v vector) drop(d Entries) vector {
+	return slices.DeleteFunc(v, func(m progress) bool { return d.skipTo(m.dependency()).covers(m.dependency()) })
 }
 
-// LimitGivenUp keeps at most maxGivenUp records of given-up writes. If there are more, it drops those in old first.
-func (t *Token) LimitGivenUp(old Deps) {
-	if len(t.GivenUp().list) > maxGivenUp {
-		t.Drop(old)
-	}
-	if records := t.GivenUp().list; len(records) > maxGivenUp {
-		t.Drop(Deps{records[maxGivenUp:]})
-	}
-}
+func anyGroup(store.GroupID) bool { return true }
 
-// Others returns the session's entries of all groups except one, and its mark.
+// All returns everything that the session has seen.
+func (t *Token) All() Deps { return unpack(t.seen.entries(anyGroup)) }
+
+// Others is All without the entry of one group.
 func (t *Token) Others(group store.GroupID) Deps {
-	var d Deps
-	for i, m := range t.seen {
-		if m.group == group || m.isGivenUp() || m.dependency().isReceipt() {
-			continue
-		}
-		if d.list == nil {
-			d.list = make([]dependency, 0, len(t.seen)-i)
-		}
-		d.add(m.dependency())
+	return unpack(t.seen.entries(func(g store.GroupID) bool { return g != group }))
+}
+
+// Spilled returns only the mark and the receipts.
+func (t *Token) Spilled() Deps {
+	end, _ := t.seen.search(signatureGroup, 0) // it follows the catalog's group
+	return unpack(t.seen[:end].entries(anyGroup))
+}
+
+// GivenUp returns the writes that the session has given up.
+func (t *Token) GivenUp() Entries { return t.givenUp.entries(anyGroup) }
+
+// ForgetGivenUp drops the records of the given-up writes that old covers.
+func (t *Token) ForgetGivenUp(old Entries) { t.givenUp, t.encoded = t.givenUp.drop(old), encoding{} }
+
+// limitGivenUp keeps at most maxGivenUp records of given-up writes. If there are more, it drops those in old first.
+func (t *Token) limitGivenUp(old Entries) {
+	if len(t.givenUp) > maxGivenUp {
+		t.ForgetGivenUp(old)
+		t.givenUp = t.givenUp[:min(len(t.givenUp), maxGivenUp)]
 	}
-	return d
 }
 
 // Learn adds the dependencies of an answer of a group, except those that the session has given up.
 func (t *Token) Learn(group store.GroupID, d Deps) {
-	for _, c := range d.list {
+	for _, c := range d.pack().list {
 		if c.group != group && !t.hasPassed(c) {
 			t.raise(progress{group: c.group, id: c.ID, read: c.N})
 		}
@@ -97,7 +97,7 @@ func (t *Token) Learn(group store.GroupID, d Deps) {
 // LearnUnread is Learn for a scan of an ap keyspace. A watch may continue after what the session has read of
 // that keyspace, so dependencies in its other groups must not count as read. They count as written.
 func (t *Token) LearnUnread(group store.GroupID, d Deps) {
-	for _, c := range d.list {
+	for _, c := range d.Entries.list {
 		if c.group != group && c.group.Keyspace == group.Keyspace && !t.hasPassed(c) {
 			t.raise(progress{group: c.group, id: c.ID, write: c.N})
 		}
@@ -109,7 +109,7 @@ func (t *Token) LearnUnread(group store.GroupID, d Deps) {
 // keyspaces and has given up nothing of the group. Only a read counts them as read, because a watch may continue there.
 func (t *Token) Inherit(group store.GroupID, former []uint64, copied store.Entry, reads bool) {
 	used := slices.ContainsFunc(t.seen, func(m progress) bool { return slices.Contains(former, m.group.Keyspace) })
-	if !used || t.For(store.GroupID{Keyspace: group.Keyspace, Shard: group.Shard | givenUpBit}, store.Causal) != nil {
+	if !used || !t.GivenUp().Only(group).Empty() {
 		return
 	}
 	if t.For(group, store.ReadYourWrites) == nil {
@@ -122,12 +122,12 @@ func (t *Token) Inherit(group store.GroupID, former []uint64, copied store.Entry
 
 // Unseen returns the part of d that Learn would add to the token.
 func (t *Token) Unseen(d Deps) Deps {
-	return d.where(func(c dependency) bool { return !t.hasPassed(c) })
+	return unpack(d.pack().where(func(c dependency) bool { return !t.hasPassed(c) }))
 }
 
 // hasPassed reports whether the session has seen the dependency or a later epoch, or has given it up.
 func (t *Token) hasPassed(c dependency) bool {
-	i, known := t.search(c.group, c.ID)
+	i, known := t.seen.search(c.group, c.ID)
 	if known {
 		if t.seen[i].dependency().N >= c.N {
 			return true
@@ -137,40 +137,37 @@ func (t *Token) hasPassed(c dependency) bool {
 	if i < len(t.seen) && t.seen[i].dependency().supersedes(c) {
 		return true
 	}
-	c.group.Shard |= givenUpBit
-	i, known = t.search(c.group, c.ID)
-	return known && t.seen[i].read >= c.N
+	i, known = t.givenUp.search(c.group, c.ID)
+	return known && t.givenUp[i].read >= c.N
 }
 
 // Replace removes the components that old covers, and adds those that stand for them, even if the session has given
 // these up before.
 func (t *Token) Replace(old, by Deps) {
 	t.Drop(old)
-	for _, c := range by.list {
+	for _, c := range by.pack().list {
 		t.raise(progress{group: c.group, id: c.ID, read: c.N})
 	}
 }
 
 // Drop removes the components that d covers.
-func (t *Token) Drop(d Deps) {
-	t.seen = slices.DeleteFunc(t.seen, func(m progress) bool { return d.covers(m.dependency()) })
-	t.encoded = encoding{}
-}
+func (t *Token) Drop(d Deps) { t.seen, t.encoded = t.seen.drop(d.pack()), encoding{} }
 
 // GiveUp lowers the components of a group to held, the entry of the reachable replicas. It leaves
-// those that have grown beyond checked, because a replica has answered with them since.
-func (t *Token) GiveUp(group store.GroupID, checked Deps, held store.Entry) error {
-	kept, err := DepsOf(group, held)
+// those that have grown beyond the earlier copy checked, because a replica has answered with them since.
+func (t *Token) GiveUp(group store.GroupID, checked Token, held store.Entry) error {
+	kept, err := EntriesOf(group, held)
 	if err != nil {
 		return err
 	}
+	asked := checked.seen.entries(anyGroup)
 	for _, m := range slices.Clone(t.seen) {
 		c := m.dependency()
-		if m.group != group || !checked.covers(c) || kept.number(c) >= c.N {
+		if m.group != group || !asked.skipTo(c).covers(c) || kept.number(c) >= c.N {
 			continue
 		}
 		t.lower(c, kept.number(c))
-		t.raise(progress{group: store.GroupID{Keyspace: group.Keyspace, Shard: group.Shard | givenUpBit}, id: c.ID, read: c.N, write: kept.number(c)})
+		t.givenUp.raise(progress{group: group, id: c.ID, read: c.N, write: kept.number(c)})
 		if kept.number(c) > 0 {
 			continue
 		}
@@ -178,20 +175,21 @@ func (t *Token) GiveUp(group store.GroupID, checked Deps, held store.Entry) erro
 			t.raiseClosure(m, closed.Component)
 		}
 	}
+	t.limitGivenUp(checked.GivenUp())
 	return nil
 }
 
 // number returns up to which number d covers the component of c.
-func (d Deps) number(c dependency) uint64 {
-	if i, known := slices.BinarySearchFunc(d.list, c, compareDependencies); known {
-		return d.list[i].N
+func (d Entries) number(c dependency) uint64 {
+	if next := d.skipTo(c); next.group == c.group && next.ID == c.ID {
+		return next.N
 	}
 	return 0
 }
 
 // lower lowers a component to n, unless it is beyond c.
 func (t *Token) lower(c dependency, n uint64) {
-	i, known := t.search(c.group, c.ID)
+	i, known := t.seen.search(c.group, c.ID)
 	if !known || t.seen[i].dependency().N > c.N {
 		return
 	}
@@ -204,14 +202,12 @@ func (t *Token) lower(c dependency, n uint64) {
 
 // giveUpLike gives up what a copy of the session has given up since it was made.
 func (t *Token) giveUpLike(u Token) {
-	for _, m := range u.seen {
-		if !m.isGivenUp() {
-			continue
+	for _, m := range u.givenUp {
+		if i, known := t.givenUp.search(m.group, m.id); !known || t.givenUp[i].read < m.read {
+			t.lower(dependency{m.group, Component{m.id, m.read}}, m.write)
 		}
-		if i, known := t.search(m.group, m.id); known && t.seen[i].read >= m.read {
-			continue
-		}
-		m.group.Shard &^= givenUpBit
-		t.lower(dependency{m.group, Component{m.id, m.read}}, m.write)
+		t.givenUp.raise(m)
+		t.encoded = encoding{}
 	}
+	t.limitGivenUp(t.GivenUp().Beyond(u.GivenUp()))
 }

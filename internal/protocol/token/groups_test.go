@@ -31,7 +31,7 @@ func stranded(t *testing.T) *Token {
 
 func TestGiveUpKeepsWhatIsHeld(t *testing.T) {
 	tok := stranded(t)
-	must(t, tok.GiveUp(carts, tok.All(), EncodeEntry([]Component{{alive, 8}, {dead, 4}})))
+	must(t, tok.GiveUp(carts, tok.Clone(), EncodeEntry([]Component{{alive, 8}, {dead, 4}})))
 
 	wantEntry(t, tok, carts, store.Monotonic, Component{alive, 5}, Component{dead, 2})
 	wantEntry(t, tok, carts, store.ReadYourWrites, Component{dead, 4})
@@ -43,14 +43,14 @@ func TestGiveUpKeepsWhatIsHeld(t *testing.T) {
 
 func TestGiveUpKeepsTheClosureOfAnActor(t *testing.T) {
 	tok := stranded(t)
-	must(t, tok.GiveUp(carts, tok.All(), EncodeEntry([]Component{{alive, 8}, {ClosedSum, 4}, {ClosedID, 1}})))
+	must(t, tok.GiveUp(carts, tok.Clone(), EncodeEntry([]Component{{alive, 8}, {ClosedSum, 4}, {ClosedID, 1}})))
 
 	wantEntry(t, tok, carts, store.ReadYourWrites, Component{ClosedSum, 4}, Component{ClosedID, 1})
 }
 
 func TestGiveUpKeepsWhatWasSeenSinceTheCheck(t *testing.T) {
 	tok := stranded(t)
-	checked := tok.All()
+	checked := tok.Clone()
 	must(t, tok.Read(carts, EncodeEntry([]Component{{dead, 10}})))
 	must(t, tok.GiveUp(carts, checked, EncodeEntry([]Component{{alive, 8}})))
 
@@ -59,7 +59,7 @@ func TestGiveUpKeepsWhatWasSeenSinceTheCheck(t *testing.T) {
 
 func TestGivenUpWritesAreNotLearnedAgain(t *testing.T) {
 	tok := stranded(t)
-	must(t, tok.GiveUp(carts, tok.All(), EncodeEntry([]Component{{alive, 8}, {dead, 4}})))
+	must(t, tok.GiveUp(carts, tok.Clone(), EncodeEntry([]Component{{alive, 8}, {dead, 4}})))
 	resumed, err := Parse(tok.String())
 	must(t, err)
 
@@ -72,7 +72,7 @@ func TestGivenUpWritesAreNotLearnedAgain(t *testing.T) {
 func TestMergeGivesUpWhatACopyHasGivenUp(t *testing.T) {
 	caller := stranded(t)
 	callee := caller.Clone()
-	must(t, callee.GiveUp(carts, callee.All(), EncodeEntry([]Component{{alive, 8}, {dead, 4}})))
+	must(t, callee.GiveUp(carts, callee.Clone(), EncodeEntry([]Component{{alive, 8}, {dead, 4}})))
 
 	must(t, caller.Merge(callee))
 	wantEntry(t, caller, carts, store.Causal, Component{alive, 5}, Component{dead, 4})
@@ -97,35 +97,33 @@ func TestTokenKeepsItsNewestRecordsOfGivenUpWrites(t *testing.T) {
 	var tok Token
 	giveUp := func(keyspace uint64, groups int) (all Deps) {
 		for n := range uint32(groups) {
-			all.add(dependency{store.GroupID{Keyspace: keyspace, Shard: n}, Component{dead, 1}})
+			all.Entries.add(dependency{store.GroupID{Keyspace: keyspace, Shard: n}, Component{dead, 1}})
 		}
 		tok.Learn(store.GroupID{}, all)
-		checked := tok.All()
-		for group := range all.All() {
+		checked := tok.Clone()
+		for group := range all.Entries.Groups() {
 			if err := tok.GiveUp(group, checked, nil); err != nil {
 				t.Fatal(err)
 			}
-			tok.LimitGivenUp(tok.GivenUp().Within(checked))
 		}
 		return all
 	}
 	giveUp(8, maxGivenUp-1)
-	if tok.Learn(store.GroupID{}, giveUp(9, 2)); tok.Size() != (Size{}) || tok.GivenUp().Len() != 2 {
-		t.Errorf("the token has the size %+v and %d records", tok.Size(), tok.GivenUp().Len())
+	if tok.Learn(store.GroupID{}, giveUp(9, 2)); tok.Size() != (Size{}) || tok.GivenUp().Size().Groups != 2 {
+		t.Errorf("the token has the size %+v and %d records", tok.Size(), tok.GivenUp().Size().Groups)
 	}
-	if giveUp(10, 256); tok.GivenUp().Len() != maxGivenUp {
-		t.Errorf("the token has %d records", tok.GivenUp().Len())
+	if giveUp(10, 256); tok.GivenUp().Size().Groups != maxGivenUp {
+		t.Errorf("the token has %d records", tok.GivenUp().Size().Groups)
 	}
 }
 
 func TestJoinedReceiptsShowALossBetweenThem(t *testing.T) {
-	var before Deps
-	after := before.Join(before.NextLoss(8))
-	both := before.NewReceipt(8).Join(after.NewReceipt(8)).Join(before.NewReceipt(9)).Join(MarkAt(Component{1, 5}))
-	if !after.LostSince(both, 8) || after.LostSince(both, 9) || after.LostSince(after.NewReceipt(8), 8) {
+	after := Deps{Losses: Counts{8: 1}}
+	both := Deps{Receipts: Counts{8: 0, 9: 0}}.Join(Deps{Mark: Mark{1, 5}, Receipts: after.Losses})
+	if !after.LostSince(both, 8) || after.LostSince(both, 9) || after.LostSince(Deps{Receipts: after.Losses}, 8) {
 		t.Error("the loss is reported to the wrong receipts")
 	}
-	if got := both.Position(); got != (Component{1, 5}) {
+	if got := both.Mark; got != (Mark{1, 5}) {
 		t.Errorf("the mark beside the receipts is %+v", got)
 	}
 }

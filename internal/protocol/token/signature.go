@@ -35,13 +35,13 @@ func (k *SigningKey) signature(c dependency, second int64) uint64 {
 }
 
 // Sign appends to b the signatures of the cp revisions in d that the session has not seen.
-func (k *SigningKey) Sign(b []byte, d Deps, session *Token, now time.Time) []byte {
+func (k *SigningKey) Sign(b []byte, d Entries, session *Token, now time.Time) []byte {
 	for _, c := range d.list {
-		if c.ID >= MaxEpoch || c.group == store.CatalogGroup || session.hasPassed(c) {
+		if c.ID >= MaxEpoch || session.hasPassed(c) {
 			continue
 		}
 		if b == nil {
-			b = make([]byte, 0, 32)
+			b = make([]byte, 0, 16*len(d.list))
 		}
 		b = binary.AppendUvarint(binary.AppendUvarint(appendGroup(b, c.group), c.ID), c.N)
 		b = binary.BigEndian.AppendUint64(b, k.signature(c, now.Unix()))
@@ -50,9 +50,9 @@ func (k *SigningKey) Sign(b []byte, d Deps, session *Token, now time.Time) []byt
 }
 
 // Verify returns the part of d for which the session has a valid signature.
-func (k *SigningKey) Verify(d Deps, session *Token, now time.Time) Deps {
+func (k *SigningKey) Verify(d Entries, session *Token, now time.Time) Entries {
 	return d.where(func(c dependency) bool {
-		i, known := session.search(c.group, c.ID)
+		i, known := session.seen.search(c.group, c.ID)
 		if !known || session.seen[i].signature == 0 {
 			return false
 		}
@@ -67,7 +67,7 @@ func (k *SigningKey) Verify(d Deps, session *Token, now time.Time) Deps {
 func (t *Token) AddSignatures(b []byte) {
 	for r := (reader{b: b}); len(r.b) > 0 && r.err == nil; {
 		c, signature := dependency{r.group(), Component{r.uvarint(), r.uvarint()}}, r.uint64()
-		if i, known := t.search(c.group, c.ID); known && t.seen[i].dependency() == c && t.seen[i].signature == 0 {
+		if i, known := t.seen.search(c.group, c.ID); known && t.seen[i].dependency() == c && t.seen[i].signature == 0 {
 			t.seen[i].signature, t.encoded = signature, encoding{}
 		}
 	}
@@ -80,14 +80,14 @@ var signatureGroup = store.GroupID{Keyspace: store.CatalogKeyspace, Shard: math.
 
 // Signatures are left out of a token that would exceed signedBytes with them, and so be too long for a cookie.
 const (
-	signedBytes    = MaxBytes * 2 / 3
+	signedBytes    = 2540 // 3,400 characters of base64, with the checksum
 	signatureBytes = 8 + binary.MaxVarintLen64 + 1
 )
 
 // appendSignatures appends signatureGroup with at most room bytes, or nothing if it would be empty.
-func (t *Token) appendSignatures(b []byte, room int) []byte {
+func (v vector) appendSignatures(b []byte, room int) []byte {
 	n := 0
-	for _, m := range t.seen {
+	for _, m := range v {
 		if m.signature != 0 && (n+2)*signatureBytes <= room { // one more for the header
 			n++
 		}
@@ -96,7 +96,7 @@ func (t *Token) appendSignatures(b []byte, room int) []byte {
 		return b
 	}
 	b = binary.AppendUvarint(appendGroup(b, signatureGroup), uint64(n))
-	for i, m := range t.seen {
+	for i, m := range v {
 		if m.signature != 0 && n > 0 {
 			b, n = progress{id: uint64(i), read: m.signature}.append(b), n-1
 		}
@@ -106,7 +106,7 @@ func (t *Token) appendSignatures(b []byte, room int) []byte {
 
 // attachSignatures moves the components of signatureGroup in a decoded token to those that they sign.
 func (t *Token) attachSignatures() {
-	first, _ := t.search(signatureGroup, 0)
+	first, _ := t.seen.search(signatureGroup, 0)
 	end := first
 	for end < len(t.seen) && t.seen[end].group == signatureGroup {
 		end++

@@ -14,14 +14,14 @@ var (
 )
 
 func revision(shard uint32, n uint64) Deps {
-	return Deps{[]dependency{{store.GroupID{Keyspace: 2, Shard: shard}, Component{1, n}}}}
+	return Deps{Entries: Entries{[]dependency{{store.GroupID{Keyspace: 2, Shard: shard}, Component{1, n}}}}}
 }
 
 // signedToken returns the token of a new session after a response with d, as another process receives it.
 func signedToken(t *testing.T, d Deps) Token {
 	t.Helper()
 	tok := Token{Cluster: strings.Repeat("a", 32), Epoch: 1}
-	signatures := signingKey.Sign(nil, d, &tok, signedAt)
+	signatures := signingKey.Sign(nil, d.Entries, &tok, signedAt)
 	tok.Learn(store.GroupID{}, d)
 	tok.AddSignatures(signatures)
 	parsed, err := Parse(tok.String())
@@ -31,12 +31,14 @@ func signedToken(t *testing.T, d Deps) Token {
 	return parsed
 }
 
-func verified(tok Token) Deps { return signingKey.Verify(tok.All(), &tok, signedAt) }
+func verified(tok Token) Deps {
+	return Deps{Entries: signingKey.Verify(tok.All().Entries, &tok, signedAt)}
+}
 
 func TestOnlyCPRevisionsAreSigned(t *testing.T) {
 	cp := revision(0, 7).Join(revision(2, 9))
-	ap := Deps{[]dependency{{store.GroupID{Keyspace: 2, Shard: 1}, Component{MaxEpoch, 5}}}}
-	if got := verified(signedToken(t, cp.Join(ap).Join(MarkAt(Component{1, 3})))); !same(got, cp) {
+	ap := Deps{Entries: Entries{[]dependency{{store.GroupID{Keyspace: 2, Shard: 1}, Component{MaxEpoch, 5}}}}}
+	if got := verified(signedToken(t, cp.Join(ap).Join(Deps{Mark: Mark{1, 3}}))); !same(got, cp) {
 		t.Errorf("verified %v, want %v", got, cp)
 	}
 }
@@ -44,7 +46,7 @@ func TestOnlyCPRevisionsAreSigned(t *testing.T) {
 func TestSignatureExpires(t *testing.T) {
 	tok := signedToken(t, revision(0, 7))
 	for age := time.Duration(-600); age <= 600; age++ {
-		valid := !signingKey.Verify(tok.All(), &tok, signedAt.Add(age*time.Second)).Empty()
+		valid := !signingKey.Verify(tok.All().Entries, &tok, signedAt.Add(age*time.Second)).Empty()
 		if valid != (age.Abs() <= 3) {
 			t.Errorf("after %d s: valid is %t", age, valid)
 		}
@@ -55,7 +57,7 @@ func TestSignatureExpires(t *testing.T) {
 func TestChangedTokenProvesNothingElse(t *testing.T) {
 	issued := revision(0, 7).Join(revision(1, 9))
 	tok := signedToken(t, issued)
-	if got := new(SigningKey).Verify(issued, &tok, signedAt); !got.Empty() {
+	if got := new(SigningKey).Verify(issued.Entries, &tok, signedAt); !got.Empty() {
 		t.Errorf("another key verifies %v", got)
 	}
 	b, _ := tok.Encode()
@@ -82,7 +84,7 @@ func TestSignaturesNeverOverflowACookie(t *testing.T) {
 	for shard := range uint32(256) {
 		d = d.Join(revision(shard, 1<<20))
 		tok := signedToken(t, d)
-		if signed, length := verified(tok).Len(), len(tok.String()); signed > 0 && length > 3700 || shard < 64 && signed != d.Len() {
+		if signed, length := verified(tok).Len(), len(tok.String()); (signed > 0 || tok.Size().Bytes <= Full) && length > 3400 || shard < 64 && signed != d.Len() {
 			t.Fatalf("%d groups: %d are signed, in %d characters", d.Len(), signed, length)
 		}
 	}

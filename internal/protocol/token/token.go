@@ -22,6 +22,7 @@ import (
 	"hash/crc32"
 	"iter"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/dialkv/dialkv/store"
@@ -51,8 +52,11 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type Token struct {
 	Cluster string // 32 hex digits
 	Epoch   uint64
-	seen    []progress // ordered by group and ID
-	encoded encoding   // of the token as it is, if it has any bytes
+	seen    vector
+	// givenUp has a record for each component that the session has given up. Its read is the number that was given up,
+	// and its write the number that was kept.
+	givenUp vector
+	encoded encoding // of the token as it is, if it has any bytes
 }
 
 // encoding caches the last result of Encode.
@@ -75,42 +79,48 @@ func (m progress) append(b []byte) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(binary.BigEndian.AppendUint64(b, m.id), m.read), m.write)
 }
 
+// vector is a list of components, ordered by group and ID.
+type vector []progress
+
 // search returns the position that a component has or would have.
-func (t *Token) search(group store.GroupID, id uint64) (int, bool) {
-	return slices.BinarySearchFunc(t.seen, progress{group: group, id: id}, func(a, b progress) int {
-		if a.group != b.group {
-			return compareGroups(a.group, b.group)
-		}
-		return cmp.Compare(a.id, b.id)
-	})
+func (v vector) search(group store.GroupID, id uint64) (int, bool) {
+	i := sort.Search(len(v), func(i int) bool { return !v[i].dependency().before(dependency{group, Component{ID: id}}) })
+	return i, i < len(v) && v[i].group == group && v[i].id == id
 }
 
-// raise raises the numbers of a component to at least those of m.
-func (t *Token) raise(m progress) {
-	i, known := t.search(m.group, m.id)
+// raise raises the numbers of a component to at least those of m, and reports whether that has changed v.
+func (v *vector) raise(m progress) bool {
+	list := *v
+	i, known := list.search(m.group, m.id)
 	switch {
-	case known && (m.read > t.seen[i].read || m.write > t.seen[i].write):
-		if m.dependency().N > t.seen[i].dependency().N {
-			t.seen[i].signature = m.signature
+	case known && (m.read > list[i].read || m.write > list[i].write):
+		if m.dependency().N > list[i].dependency().N {
+			list[i].signature = m.signature
 		}
-		t.seen[i].read, t.seen[i].write = max(m.read, t.seen[i].read), max(m.write, t.seen[i].write)
+		list[i].read, list[i].write = max(m.read, list[i].read), max(m.write, list[i].write)
 	case !known && (m.read > 0 || m.write > 0):
-		t.seen = slices.Insert(t.seen, i, m)
+		*v = slices.Insert(list, i, m)
 	default:
-		return
+		return false
 	}
-	t.encoded = encoding{}
+	return true
+}
+
+func (t *Token) raise(m progress) {
+	if t.seen.raise(m) {
+		t.encoded = encoding{}
+	}
 }
 
 // groups yields the components of each group, in order.
-func (t *Token) groups() iter.Seq2[store.GroupID, []progress] {
+func (v vector) groups() iter.Seq2[store.GroupID, []progress] {
 	return func(yield func(store.GroupID, []progress) bool) {
-		for first, end := 0, 0; first < len(t.seen); first = end {
-			group := t.seen[first].group
-			for end < len(t.seen) && t.seen[end].group == group {
+		for first, end := 0, 0; first < len(v); first = end {
+			group := v[first].group
+			for end < len(v) && v[end].group == group {
 				end++
 			}
-			if !yield(group, t.seen[first:end]) {
+			if !yield(group, v[first:end]) {
 				return
 			}
 		}
@@ -155,7 +165,7 @@ func (t *Token) Fold(group store.GroupID, sent, came store.Entry) error {
 	}
 	t.encoded = encoding{}
 	for _, c := range had {
-		i, known := t.search(group, c.ID)
+		i, known := t.seen.search(group, c.ID)
 		if !known || named[c.ID] > 0 || c.ID >= ClosedSum || max(t.seen[i].read, t.seen[i].write) > c.N {
 			continue
 		}
@@ -187,9 +197,6 @@ func (t *Token) Merge(u Token) error {
 	t.giveUpLike(u)
 	for _, m := range u.seen {
 		t.raise(m)
-	}
-	if slices.ContainsFunc(u.seen, progress.isGivenUp) {
-		t.LimitGivenUp(t.GivenUp().Beyond(u.GivenUp()))
 	}
 	return nil
 }
@@ -263,8 +270,8 @@ func (t *Token) append() ([]byte, error) {
 		return nil, err
 	}
 	// The signatures get the space that the groups leave, but their place is among them.
-	body, count, split := make([]byte, 0, 1024), 0, 0
-	for group, list := range t.groups() {
+	packed, body, count, split := t.pack(), make([]byte, 0, 1024), 0, 0
+	for group, list := range packed.groups() {
 		body = binary.AppendUvarint(appendGroup(body, group), uint64(len(list)))
 		for _, m := range list {
 			body = m.append(body)
@@ -274,7 +281,7 @@ func (t *Token) append() ([]byte, error) {
 		}
 	}
 	end := len(body)
-	if body = t.appendSignatures(body, signedBytes-len(b)-end); len(body) > end {
+	if body = packed.appendSignatures(body, signedBytes-len(b)-end); len(body) > end {
 		count++
 	}
 	b = binary.AppendUvarint(slices.Grow(b, len(body)+8), uint64(count))
@@ -306,6 +313,7 @@ func decode(b []byte, limit int) (Token, error) {
 		return Token{}, r.invalid("token")
 	}
 	t.attachSignatures()
+	t.unpack()
 	return t, nil
 }
 

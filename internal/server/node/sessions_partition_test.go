@@ -229,7 +229,7 @@ func TestInheritedMarkIsServedWithoutTheCatalogsLeader(t *testing.T) {
 				}
 				s.put("v", shared[1])
 				s.mustGet(shared[1], store.Causal, "v")
-				author.seen.Drop(author.seen.All().Select(func(g store.GroupID) bool { return slices.Contains(causes[40:], g) }))
+				author.seen.Drop(token.Deps{Entries: author.seen.All().Entries.Select(func(g store.GroupID) bool { return slices.Contains(causes[40:], g) })})
 				author.at(w.far).put("w", shared[1]) // only the floor has its entries
 			})
 		})
@@ -273,7 +273,7 @@ func TestLargeClusterIssuesAMarkOnlyWhenItIsStable(t *testing.T) {
 			for _, name := range w.Nodes() {
 				n, err := w.Node(name)
 				must(t, err)
-				if !author.decoded(n.Sessions().Shorten(author.seen.All().Encode(), true)).Mark().Empty() {
+				if !n.Sessions().Shorten(author.seen.All(), true).Mark.Empty() {
 					nodes = append(nodes, name)
 				}
 			}

@@ -22,7 +22,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 
 func TestFewGroupsNeverUseTheCatalog(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		groups := slices.Concat(w.create("ap", 20, 3), w.create("cp", 4, 3))
+		groups := slices.Concat(w.create("ap", 36, 3), w.create("cp", 4, 3))
 		w.cut(w.far, link.RPC) // nothing settles on ap
 		before, s := w.topologyAt(w.leader).Revision, w.sessionAt(w.leader)
 		s.put("a", groups...)
@@ -39,7 +39,7 @@ func TestCauseInTheFloorIsSeenWithItsEffect(t *testing.T) {
 	for _, mode := range []string{"ap", "cp"} {
 		t.Run(mode, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				causes, effect := w.create("ap", 40, 3), w.createNear(mode)
+				causes, effect := w.create("ap", 84, 3), w.createNear(mode)
 				w.cut(w.far, link.RPC) // it lacks ap writes, and follows the catalog
 				author, reader := w.sessionAt(w.leader), w.sessionAt(w.near)
 				for _, group := range causes {
@@ -132,7 +132,7 @@ func manyGroupsWhileANodeIsDown(t *testing.T, ap, cp int) {
 		back := s.at(w.far)
 		back.wait = 0
 		for _, group := range groups {
-			if deps := back.mustGet(group, store.Causal, "b"); deps.Check() != nil {
+			if deps := back.mustGet(group, store.Causal, "b"); deps.CheckLimits(false) != nil {
 				t.Errorf("an answer of group %v names %d groups", group, deps.Len())
 			}
 			back.seen = s.seen.Clone()
@@ -179,15 +179,15 @@ func TestDefaultClientWritesToManyGroupsWhileANodeIsDown(t *testing.T) {
 func TestPeerOfABusyCoordinatorAnswersWithFewDependencies(t *testing.T) {
 	linktest.Large(t)
 	inWorld(t, func(t *testing.T, w *world) {
-		causes, hot := w.create("ap", 64, 3), w.createNear("ap")
+		causes, hot := w.create("ap", 96, 3), w.createNear("ap")
 		w.kill(w.far)
 		s := w.sessionAt(w.leader)
 		for _, group := range causes {
 			s.putAll("v", []store.GroupID{group, hot})
 		}
 		time.Sleep(time.Second)
-		if deps := w.sessionAt(w.near).mustGet(hot, store.Causal, "v"); deps.Len() > 25 || deps.Mark().Empty() {
-			t.Errorf("the answer names %d groups, and has a mark: %v", deps.Len(), !deps.Mark().Empty())
+		if deps := w.sessionAt(w.near).mustGet(hot, store.Causal, "v"); deps.Len() > 25 || deps.Mark.Empty() {
+			t.Errorf("the answer names %d groups, and has a mark: %v", deps.Len(), !deps.Mark.Empty())
 		}
 	})
 }
@@ -295,6 +295,64 @@ func TestCompactionNeedsNoMarkWhenAllIsSettled(t *testing.T) {
 			t.Errorf("the session has %d groups, and a mark: %v", s.groups(), s.marked())
 		}
 	})
+}
+
+func TestResponseDoesNotRefillAShortenedSession(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		groups, s := w.create("ap", 12, 3), w.sessionAt(w.near)
+		s.put("v", groups...)
+		time.Sleep(500 * time.Millisecond)
+		s.compact()
+		before := s.groups()
+		if s.put("w", groups[11]); before > 9 || s.groups() > before+1 {
+			t.Errorf("the shortened session has %d groups, and %d after a put", before, s.groups())
+		}
+	})
+}
+
+// Any node may be a former member of a group whose members have changed, so nothing of it settles while one is down.
+func TestUndoneWritesStopNoNewSessionWhileAnUnrelatedNodeIsDown(t *testing.T) {
+	for _, mode := range []string{"cp", "ap"} {
+		t.Run(mode, func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
+				w := newWorldOf(t, 5)
+				cause, effect := w.create(mode, 1, 2)[0], w.create("ap", 1, 5)[0]
+				c, err := w.Client(t.Context(), "")
+				must(t, err)
+				defer c.Close()
+				must(t, c.AlterKeyspace(t.Context(), mode+"1", 3))
+				time.Sleep(10 * time.Second)
+				w.topology = w.topologyAt(w.leader)
+				nodes := w.nodesFor(cause)
+				w.kill(nodes[4])
+				time.Sleep(10 * time.Second)
+				if mode == "ap" {
+					w.cut(nodes[0], link.RPC)
+				}
+				author := w.sessionAt(nodes[0])
+				author.put("v", cause)
+				author.at(nodes[3]).put("v", effect)
+
+				if mode == "ap" {
+					w.kill(nodes[0])
+					w.heal()
+					must(t, second(w.Remove(t.Context(), nodes[0], true, func(string) {})))
+					time.Sleep(20 * time.Second)
+				} else {
+					var saved bytes.Buffer
+					must(t, c.Keyspace("cp1").Save(w.context(), &saved))
+					must(t, second(c.Keyspace("cp1").Restore(w.context(), bytes.NewReader(saved.Bytes()))))
+				}
+				time.Sleep(10 * time.Second)
+
+				for _, node := range nodes[1:4] {
+					s := w.sessionAt(node)
+					s.mustGet(effect, store.Causal, "v")
+					s.at(nodes[1]).put("w", cause)
+				}
+			})
+		})
+	}
 }
 
 func TestDeletedKeyspacesAreDroppedAndNotMissing(t *testing.T) {

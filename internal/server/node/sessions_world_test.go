@@ -261,9 +261,9 @@ func (s *session) missing() []*kvpb.MissingWrites {
 
 func (s *session) groups() int { return s.seen.All().Len() }
 
-func (s *session) marked() bool { return !s.seen.Mark().Empty() }
+func (s *session) marked() bool { return !s.seen.Spilled().Mark.Empty() }
 
-// putAll puts as a client does, which has its session compacted beyond 24 groups. It returns how often.
+// putAll puts, and has the session compacted beyond 24 groups. It returns how often.
 func (s *session) putAll(value string, groups []store.GroupID) (compactions int) {
 	s.t.Helper()
 	for _, group := range groups {

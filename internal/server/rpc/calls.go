@@ -160,7 +160,7 @@ type Holdings map[store.GroupID]token.Holding
 
 // Holdings compares the replicas of a node with the entries in d, in one call. The cluster version
 // must allow that.
-func (p *Pool) Holdings(ctx context.Context, to string, d token.Deps) (Holdings, error) {
+func (p *Pool) Holdings(ctx context.Context, to string, d token.Entries) (Holdings, error) {
 	list := new(kvpb.Holdings)
 	for group, entry := range d.All() {
 		list.Groups = append(list.Groups, &kvpb.Holding{KeyspaceId: group.Keyspace, Shard: group.Shard, Entry: entry})

@@ -83,9 +83,9 @@ func (partial) Holding(e store.Entry) (token.Holding, bool) { return token.Holdi
 
 func TestHoldingsLeaveOutGroupsThatTheNodeDoesNotServe(t *testing.T) {
 	here, elsewhere := store.GroupID{Keyspace: 7}, store.GroupID{Keyspace: 7, Shard: 1}
-	var asked token.Deps
+	var asked token.Entries
 	for _, group := range []store.GroupID{here, elsewhere} {
-		d, err := token.DepsOf(group, token.EncodeEntry([]token.Component{{N: 1}}))
+		d, err := token.EntriesOf(group, token.EncodeEntry([]token.Component{{N: 1}}))
 		if err != nil {
 			t.Fatal(err)
 		}

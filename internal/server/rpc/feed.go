@@ -304,7 +304,7 @@ func (f *feedServer) send(ctx context.Context, changes []store.Change) error {
 }
 
 func (f *feedServer) change(c store.Change) *kvpb.WatchResponse {
-	c.Deps = f.kv.shorten(&f.at, c.Deps)
+	c.Deps, _ = f.kv.shorten(&f.at, c.Deps, false)
 	return protocol.ToChange(c)
 }
 

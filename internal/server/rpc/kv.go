@@ -96,8 +96,7 @@ func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, batch *store.ReadBat
 	}
 	if err == nil {
 		a.Page, err = at.replica.Read(ctx, q)
-		a.Deps = s.shorten(&at, a.Deps)
-		a.Signatures = s.sign(&at, a.Entry, a.Deps)
+		a.Deps, a.Signatures = s.shortenAndSign(&at, a.Entry, a.Deps, false)
 		at.wait.describe(&a.Proof)
 	}
 	if err == nil && a.Proof.Served == store.Strong {
@@ -177,8 +176,7 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 		logged := s.acks.begin(at.group, &c, time.Since(s.began))
 		a.Result, err = s.admittedWrite(ctx, &at, c, deps, work)
 		s.acks.end(logged, &c, &a.Result, err, time.Since(s.began))
-		a.Deps = s.shorten(&at, at.unseen(a.Deps))
-		a.Signatures = s.sign(&at, a.Entry, a.Deps)
+		a.Deps, a.Signatures = s.shortenAndSign(&at, a.Entry, a.Deps, true)
 		at.wait.describe(&a.Proof)
 		err = at.sealResult(c.Key, &a.Result, err)
 	}

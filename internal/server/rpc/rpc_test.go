@@ -513,10 +513,10 @@ func (s fakeSessions) Prove(_ context.Context, _ store.GroupID, seen token.Deps,
 	return s.f.open, s.f.unproved
 }
 
-func (fakeSessions) Sign(store.GroupID, store.Entry, store.Deps, token.Token) []byte { return nil }
+func (fakeSessions) Sign(store.GroupID, store.Entry, token.Entries, token.Token) []byte { return nil }
 
 func (fakeSessions) Fit(_ context.Context, _ store.GroupID, proved token.Deps, _ int) (token.Deps, error) {
 	return proved, nil
 }
 
-func (fakeSessions) Shorten(deps store.Deps, _ bool) store.Deps { return deps }
+func (fakeSessions) Shorten(deps token.Deps, _ bool) token.Deps { return deps }

@@ -23,20 +23,20 @@ type Sessions interface {
 	// they do not, it returns SessionUnreachable or WritesLost. session has the signatures of seen.
 	Prove(ctx context.Context, group store.GroupID, seen token.Deps, session token.Token) (token.Deps, error)
 	// Sign returns the signatures for the entry and the dependencies of a response to the session.
-	Sign(group store.GroupID, entry store.Entry, deps store.Deps, session token.Token) []byte
+	Sign(group store.GroupID, entry store.Entry, deps token.Entries, session token.Token) []byte
 	// Vouch returns the node's evidence of writes in some groups. It asks no other node.
 	Vouch(groups []store.GroupID) Evidence
-	// Floor returns the entry of a group that a mark stands for. It waits until a reachable catalog has reached
-	// the mark, and returns SessionUnreachable if ctx ends first. It returns WritesLost if mark also has a receipt
+	// Floor returns the entry of a group that the mark in seen stands for. It waits until a reachable catalog has reached
+	// the mark, and returns SessionUnreachable if ctx ends first. It returns WritesLost if seen has a receipt
 	// from before a loss in the keyspace.
-	Floor(ctx context.Context, mark token.Deps, group store.GroupID) (store.Entry, error)
+	Floor(ctx context.Context, seen token.Deps, group store.GroupID) (store.Entry, error)
 	// Fit returns the dependencies that a write carries in place of the proved ones, so that its group
 	// keeps room. refusals is how often the replica has answered TooLarge. If there was none, Fit neither
 	// waits nor fails.
 	Fit(ctx context.Context, group store.GroupID, proved token.Deps, refusals int) (token.Deps, error)
-	// Shorten returns the dependencies of an answer, with a mark in place of those in the floor if that
-	// is worthwhile. marked reports whether the session has a mark already.
-	Shorten(deps store.Deps, marked bool) store.Deps
+	// Shorten returns the dependencies of a response that are not settled, with a mark in place of those in the floor
+	// if that is worthwhile. marked reports whether the session has a mark already.
+	Shorten(deps token.Deps, marked bool) token.Deps
 	// Compact returns the part of seen that a session need not keep, if it adds the mark and the receipts.
 	// renews reports whether the client can renew a receipt.
 	Compact(ctx context.Context, seen token.Deps, renews bool) (drop, add token.Deps)
@@ -126,17 +126,17 @@ func (s *kv) awaitSession(ctx context.Context, at *place, after store.Entry) err
 			return err
 		}
 	}
-	receipt := at.session.Receipt(at.group.Keyspace)
-	mark := at.session.Mark().Join(receipt)
-	if mark.Empty() {
+	spilled := at.session.Spilled()
+	_, receipt := spilled.Receipts[at.group.Keyspace]
+	if spilled.Mark.Empty() && !receipt {
 		return nil
 	}
 	return at.wait.do(ctx, func(ctx context.Context) error {
-		floor, err := s.node.Sessions().Floor(ctx, mark, at.group)
+		floor, err := s.node.Sessions().Floor(ctx, spilled, at.group)
 		if err != nil || len(floor) == 0 || at.replica.Holds(floor) {
 			return err
 		}
-		if !receipt.Empty() { // lost writes in the floor may be those of this session
+		if receipt { // lost writes in the floor may be those of this session
 			return at.replica.Await(ctx, floor)
 		}
 		return at.replica.AwaitRemaining(ctx, floor)
@@ -151,27 +151,10 @@ func (s *kv) prove(ctx context.Context, at *place) (deps token.Deps, err error) 
 		return seen, nil
 	}
 	err = at.wait.do(ctx, func(ctx context.Context) error {
-		if err := s.checkReceipts(ctx, at); err != nil {
-			return err
-		}
 		deps, err = s.node.Sessions().Prove(ctx, at.group, seen, at.session)
 		return err
 	})
 	return deps, err
-}
-
-// checkReceipts returns WritesLost if any keyspace has lost writes that the session may have left in the floor.
-func (s *kv) checkReceipts(ctx context.Context, at *place) error {
-	mark := at.session.Mark()
-	if mark.Empty() {
-		return nil
-	}
-	for _, keyspace := range at.session.All().Receipts() {
-		if _, err := s.node.Sessions().Floor(ctx, mark.Join(at.session.Receipt(keyspace)), store.GroupID{Keyspace: keyspace}); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // writeWithDeps writes c with proved dependencies. If the replica has no room for them, it has applied
@@ -195,32 +178,33 @@ func (s *kv) writeWithDeps(ctx context.Context, at *place, c store.Command, deps
 	}
 }
 
-// shorten returns the dependencies of an answer to the session.
-func (s *kv) shorten(at *place, deps store.Deps) store.Deps {
-	if len(deps) == 0 {
-		return deps
+// shorten returns the dependencies of a response to the session, and their entries. With onlyUnseen, it leaves out
+// those that the session has sent.
+func (s *kv) shorten(at *place, deps store.Deps, onlyUnseen bool) (store.Deps, token.Entries) {
+	all, err := token.DecodeDeps(deps)
+	if err != nil || all.Empty() {
+		return deps, token.Entries{}
 	}
-	return s.node.Sessions().Shorten(deps, !at.session.Mark().Empty())
+	d := all
+	if onlyUnseen {
+		d = at.session.Unseen(d)
+	}
+	if d = s.node.Sessions().Shorten(d, !at.session.Spilled().Mark.Empty()); onlyUnseen || !all.Beyond(d).Empty() {
+		deps = d.Encode()
+	}
+	return deps, d.Entries
 }
 
-// unseen returns the dependencies of a response without those that the session has sent.
-func (p *place) unseen(deps store.Deps) store.Deps {
-	d, err := token.DecodeDeps(deps)
-	if err != nil {
-		return deps
-	}
-	return p.session.Unseen(d).Encode()
-}
-
-// sign returns the signatures for a response to the session.
-func (s *kv) sign(at *place, entry store.Entry, deps store.Deps) []byte {
+// shortenAndSign returns the dependencies and the signatures of a response to the session.
+func (s *kv) shortenAndSign(at *place, entry store.Entry, deps store.Deps, onlyUnseen bool) (store.Deps, []byte) {
+	deps, others := s.shorten(at, deps, onlyUnseen)
 	if at.keyspace.Mode != store.CP {
 		entry = nil
 	}
-	if len(entry)+len(deps) == 0 {
-		return nil
+	if len(entry) == 0 && others.Empty() {
+		return deps, nil
 	}
-	return s.node.Sessions().Sign(at.group, entry, deps, at.session)
+	return deps, s.node.Sessions().Sign(at.group, entry, others, at.session)
 }
 
 // sessionWait limits how long a request waits in all for what its token names.

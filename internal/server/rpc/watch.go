@@ -87,7 +87,7 @@ func (s *kv) watch(stream grpc.ServerStreamingServer[kvpb.WatchResponse], at *pl
 		if err := allowed(); err != nil && !mutant.M55 {
 			return err
 		}
-		c.Deps = s.shorten(at, c.Deps)
+		c.Deps, _ = s.shorten(at, c.Deps, false)
 		response := at.change(c)
 		if err := protocol.CheckSize(response); err != nil {
 			return err

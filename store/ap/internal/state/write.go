@@ -360,12 +360,10 @@ func (a *Applier) count(w *Write, siblings []causal.Sibling) (causal.Write, Resu
 // A mark is always accepted, because it takes the place of other dependencies. It is also always
 // sent, because Replace may have recorded it at this replica only.
 func (a *Applier) newDependencies(w *Write) (token.Deps, error) {
-	mark := w.Deps.Mark()
-	news := w.Deps.Without(a.cfg.Group).Without(store.CatalogGroup).Beyond(a.state.deps)
-	if news.Empty() {
-		return mark, nil
+	news := w.Deps.Without(a.cfg.Group)
+	if news.Entries = news.Entries.Beyond(a.state.deps.Entries); news.Entries.Empty() {
+		return news, nil
 	}
-	news = news.Join(mark)
 	return news, a.state.deps.Join(news).CheckLimits(a.cfg.ManyGroupDeps != nil && a.cfg.ManyGroupDeps())
 }
 

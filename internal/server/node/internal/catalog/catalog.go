@@ -160,7 +160,7 @@ func (c *Catalog) advance(ctx context.Context) (*view, error) {
 	if v.floor, err = v.floor.apply(changes, current); err != nil {
 		return nil, err
 	}
-	v.Revision = v.floor.at.N
+	v.Revision = v.floor.at.Revision
 	return &v, nil
 }
 

@@ -31,10 +31,10 @@ type Floor struct {
 	// Deps is the join of all records.
 	Deps token.Deps
 
-	at      token.Component // epoch and revision of the catalog
-	records []floorRecord   // in the order of their creation
-	changed uint64          // the last revision that wrote one of the records
-	bytes   int             // of the records
+	at      token.Mark
+	records []floorRecord // in the order of their creation
+	changed uint64        // the last revision that wrote one of the records
+	bytes   int           // of the records
 	next    chan struct{}
 }
 
@@ -49,7 +49,7 @@ type floorRecord struct {
 func newFloor(state store.Entry, records []floorRecord, deps token.Deps) *Floor {
 	f := &Floor{Deps: deps, records: records, next: make(chan struct{})}
 	if at, err := token.DecodeEntry(state); err == nil && len(at) == 1 {
-		f.at = at[0]
+		f.at = token.Mark{Epoch: at[0].ID, Revision: at[0].N}
 	}
 	for _, r := range records {
 		f.changed, f.bytes = max(f.changed, r.changed), f.bytes+r.bytes
@@ -65,7 +65,7 @@ func joinRecords(records []floorRecord) token.Deps {
 	return token.JoinAll(all)
 }
 
-func (f *Floor) state() store.Entry { return token.EncodeEntry([]token.Component{f.at}) }
+func (f *Floor) state() store.Entry { return f.at.Entries().Of(store.CatalogGroup) }
 
 // apply returns the floor after changes of the catalog, which have led to the state.
 func (f *Floor) apply(changes []store.Change, state store.Entry) (*Floor, error) {
@@ -109,28 +109,25 @@ func ReadFloor(ctx context.Context, read ReadFunc) (*Floor, error) {
 }
 
 // Position returns the epoch and the revision of the catalog that the floor belongs to.
-func (f *Floor) Position() token.Component { return f.at }
+func (f *Floor) Position() token.Mark { return f.at }
 
 // Revision returns the revision of the catalog that the floor belongs to.
-func (f *Floor) Revision() uint64 { return f.at.N }
+func (f *Floor) Revision() uint64 { return f.at.Revision }
 
 // Mark returns a mark that stands for all of this floor. It is empty if the floor is.
-func (f *Floor) Mark() token.Deps { return token.MarkAt(token.Component{ID: f.at.ID, N: f.changed}) }
+func (f *Floor) Mark() token.Mark { return token.Mark{Epoch: f.at.Epoch, Revision: f.changed} }
 
-// Reached reports whether the floor is at or after the mark in d. A mark from before a forced recovery
+// Reached reports whether the floor is at or after the mark. A mark from before a forced recovery
 // of the catalog is reached, because nothing more of its epoch will arrive.
-func (f *Floor) Reached(d token.Deps) bool {
-	mark := d.Position()
-	return mark.ID < f.at.ID || mark.ID == f.at.ID && mark.N <= f.at.N
-}
+func (f *Floor) Reached(mark token.Mark) bool { return f.at.Covers(mark) }
 
-// Needs reports whether d has a mark that may still stand for something.
-func (f *Floor) Needs(d token.Deps) bool {
-	return !f.Reached(d) || len(f.records) > 0 && f.records[0].created <= d.Position().N
+// Needs reports whether a mark may still stand for something.
+func (f *Floor) Needs(mark token.Mark) bool {
+	return !f.Reached(mark) || len(f.records) > 0 && f.records[0].created <= mark.Revision
 }
 
 // RecordsAfter returns the number of records that were created after a revision.
-func (f *Floor) RecordsAfter(revision uint64) int { return len(f.createdIn(revision, f.at.N)) }
+func (f *Floor) RecordsAfter(revision uint64) int { return len(f.createdIn(revision, f.at.Revision)) }
 
 // createdIn returns the records that were created after one revision, and up to another.
 func (f *Floor) createdIn(after, upTo uint64) []floorRecord {
@@ -139,10 +136,10 @@ func (f *Floor) createdIn(after, upTo uint64) []floorRecord {
 
 // Spill adds dependencies to the floor, and returns a mark that stands for them. The caller must have
 // proved them. The error is Overloaded if the floor is full.
-func (c *Catalog) Spill(ctx context.Context, d token.Deps) (mark token.Deps, err error) {
-	value := d.EncodeParts()
+func (c *Catalog) Spill(ctx context.Context, d token.Entries) (mark token.Mark, err error) {
+	value := token.Deps{Entries: d}.EncodeParts()
 	if f := c.Floor(); len(f.records) >= maxFloorRecords || f.bytes+len(value) > maxFloorBytes ||
-		!f.Deps.LongerThan(maxFloorComponents).Empty() {
+		!f.Deps.Entries.LongerThan(maxFloorComponents).Empty() {
 		return mark, &store.Error{
 			Code: store.Overloaded,
 			Msg:  fmt.Sprintf("the catalog holds %d bytes of dependencies in %d records, and is full", f.bytes, len(f.records)),
@@ -152,7 +149,8 @@ func (c *Catalog) Spill(ctx context.Context, d token.Deps) (mark token.Deps, err
 	if err != nil {
 		return mark, err
 	}
-	return token.DepsOf(store.CatalogGroup, result.Entry)
+	written, err := token.DepsOf(store.CatalogGroup, result.Entry)
+	return written.Mark, err
 }
 
 // Touch adds an entry to the catalog's log that changes no key.

@@ -79,11 +79,11 @@ func newHistory(t *testing.T) (*history, *Catalog) {
 	return h, c
 }
 
-func spillOne(t *testing.T, c *Catalog, keyspace uint64) (seen, mark token.Deps) {
+func spillOne(t *testing.T, c *Catalog, keyspace uint64) (seen token.Deps, mark token.Mark) {
 	t.Helper()
 	seen, err := token.DepsOf(store.GroupID{Keyspace: keyspace}, token.EncodeEntry([]token.Component{{N: 5}}))
 	if err == nil {
-		mark, err = c.Spill(t.Context(), seen)
+		mark, err = c.Spill(t.Context(), seen.Entries)
 	}
 	if c.Floor().Reached(mark) {
 		t.Error("the floor has reached a mark before it has the record")

@@ -184,7 +184,7 @@ func (j *job) converge(ctx context.Context, c *copier) error {
 
 // fit returns the dependencies that each new group inherits. It spills them into the catalog if they are too large.
 func (j *job) fit(ctx context.Context, deps token.Deps) (_ token.Deps, err error) {
-	deps = deps.Select(func(g store.GroupID) bool { return g.Keyspace != j.source.ID })
+	deps.Entries = deps.Entries.Select(func(g store.GroupID) bool { return g.Keyspace != j.source.ID })
 	if deps.CheckLimits(true) == nil {
 		return deps, nil
 	}

@@ -40,48 +40,48 @@ const (
 
 var errNoFloor = &store.Error{Code: store.Unavailable, Msg: "the catalog has no leader, or the upgrade is not finished"}
 
-// Floor returns the entry of a group that a mark stands for. It returns WritesLost if the group's keyspace has lost
-// writes since the receipt beside the mark.
-func (s *Service) Floor(ctx context.Context, mark token.Deps, group store.GroupID) (store.Entry, error) {
-	floor, err := s.awaitMark(ctx, mark)
-	if err == nil && floor.Deps.LostSince(mark, group.Keyspace) {
+// Floor returns the entry of a group that the mark in seen stands for. It returns WritesLost if the group's keyspace
+// has lost writes since the receipt in seen.
+func (s *Service) Floor(ctx context.Context, seen token.Deps, group store.GroupID) (store.Entry, error) {
+	floor, err := s.awaitMark(ctx, seen.Mark)
+	if err == nil && floor.Deps.LostSince(seen, group.Keyspace) {
 		err = &store.Error{
 			Code: store.WritesLost, Try: "a new session",
 			Msg: fmt.Sprintf("the keyspace has lost writes that the session may have seen (%s)", s.describe(group)),
 		}
 	}
-	if err != nil || !floor.Needs(mark) {
+	if err != nil || !floor.Needs(seen.Mark) {
 		return nil, err
 	}
-	return floor.Deps.Of(group), nil
+	return floor.Deps.Entries.Of(group), nil
 }
 
-// beyondFloor returns the part of d that the floor does not cover, and the floor's mark if it covers anything.
-func beyondFloor(d token.Deps, floor *catalog.Floor) (rest, mark token.Deps) {
-	if d.Within(floor.Deps).Empty() {
-		return d, token.Deps{}
+// inFloor returns the part of d that the floor covers and, unless that is empty, the floor's mark.
+func inFloor(d token.Entries, floor *catalog.Floor) (covered token.Entries, mark token.Mark) {
+	if covered = d.Within(floor.Deps.Entries); !covered.Empty() {
+		mark = floor.Mark()
 	}
-	return d.Beyond(floor.Deps), floor.Mark()
+	return covered, mark
 }
 
-// withMark returns d with the floor's mark in place of what the floor covers.
-func withMark(d token.Deps, floor *catalog.Floor) token.Deps {
-	rest, mark := beyondFloor(d, floor)
-	return rest.Join(mark)
+// withMark returns d with the stable mark in place of what that stands for.
+func (s *Service) withMark(d token.Deps) token.Deps {
+	return d.Replace(inFloor(d.Entries, s.floors.stable.Load()))
 }
 
-// Shorten returns the dependencies of an answer without those in the floor. Otherwise a session would
-// learn again what it has just dropped. It gives a mark to no session that can do without.
-func (s *Service) Shorten(deps store.Deps, marked bool) store.Deps {
-	floor := s.floors.stable.Load()
-	if floor.Deps.Empty() {
-		return deps
+// isCrowded reports whether the entries leave a group or a session little space.
+func (s *Service) isCrowded(d token.Entries) bool {
+	return d.Size().Exceeds(token.Large, s.cfg.Catalog.Version().Allows(clusterversion.ManyGroupDeps))
+}
+
+// Shorten returns the dependencies of a response without those that are settled or in the floor. Otherwise a session
+// would learn again what it has just dropped. It gives a mark to no session that can do without.
+func (s *Service) Shorten(d token.Deps, marked bool) token.Deps {
+	_, settled := s.deps.progress()
+	if d.Entries = d.Entries.Beyond(settled); marked || !d.Mark.Empty() || s.isCrowded(d.Entries) {
+		return s.withMark(d)
 	}
-	d, err := token.DecodeDeps(deps)
-	if err != nil || !marked && d.Mark().Empty() && !d.Size().Exceeds(token.Large) {
-		return deps
-	}
-	return withMark(d, floor).Encode()
+	return d
 }
 
 // Fit returns the dependencies that a write carries in place of the proved ones. If they crowd the group, tidy
@@ -90,18 +90,19 @@ func (s *Service) Shorten(deps store.Deps, marked bool) store.Deps {
 // Invariant: the result, together with the floor at the result's mark, covers every dependency in proved,
 // except those that are settled or belong to a deleted keyspace. No reader has to wait for these.
 func (s *Service) Fit(ctx context.Context, group store.GroupID, proved token.Deps, refusals int) (token.Deps, error) {
-	if !proved.Mark().Empty() {
-		proved = withMark(proved, s.floors.stable.Load())
+	if !proved.Mark.Empty() {
+		proved = s.withMark(proved)
 	}
 	if refusals > 0 {
 		return s.fitAfterRefusal(ctx, group, proved, refusals)
 	}
 	r, ok := s.cfg.Replicas.Find(group)
-	if !ok || group == store.CatalogGroup || !crowds(r.Deps(), proved) {
+	if !ok || group == store.CatalogGroup || !s.isCrowded(r.Deps().Entries.Join(proved.Entries)) ||
+		proved.Entries.Beyond(r.Deps().Entries).Empty() {
 		return proved, nil
 	}
 	s.noteCrowded()
-	return withMark(proved, s.floors.stable.Load()), nil
+	return s.withMark(proved), nil
 }
 
 // noteCrowded wakes the loops that make room in groups.
@@ -115,18 +116,21 @@ func (s *Service) noteCrowded() {
 // It returns an error if the write is not to be tried again.
 func (s *Service) fitAfterRefusal(ctx context.Context, group store.GroupID, proved token.Deps, refusals int) (token.Deps, error) {
 	if s.noteCrowded(); refusals == 1 {
-		spilled, mark, err := s.spill(ctx, proved.Without(store.CatalogGroup), floorWait)
+		spilled, mark, err := s.spill(ctx, proved.Entries, floorWait)
 		if ctx.Err() != nil {
 			return proved, noRoom(group, err)
 		}
-		return proved.Beyond(spilled).Join(mark), nil
+		return proved.Replace(spilled, mark), nil
 	}
 	r, ok := s.cfg.Replicas.Find(group)
 	pause := (time.Millisecond << refusals) / 2
 	if !ok || sleep.For(ctx, pause) != nil {
 		return proved, noRoom(group, nil)
 	}
-	carried, err := s.makeRoom(ctx, r, proved)
+	_, settled := s.deps.progress()
+	carried, err := replaceByMark(ctx, r, proved, settled, s.floors.stable.Load(), func(d token.Entries) (token.Entries, token.Mark, error) {
+		return s.spill(ctx, d, floorWait)
+	})
 	if refusals >= maxRefusals || ctx.Err() != nil {
 		return carried, noRoom(group, err)
 	}
@@ -146,31 +150,19 @@ func noRoom(group store.GroupID, cause error) error {
 	return e
 }
 
-// crowds reports whether a write adds something to the noted dependencies that leaves little room.
-func crowds(noted, proved token.Deps) bool {
-	return noted.Join(proved).Size().Exceeds(token.Large) && !proved.Without(store.CatalogGroup).Beyond(noted).Empty()
-}
-
-// makeRoom calls replaceByMark with what this node knows.
-func (s *Service) makeRoom(ctx context.Context, r replicas.Replica, proved token.Deps) (token.Deps, error) {
-	_, settled := s.deps.progress()
-	return replaceByMark(ctx, r, proved, settled, s.floors.stable.Load(), func(d token.Deps) (spilled, mark token.Deps, err error) {
-		return s.spill(ctx, d, floorWait)
-	})
-}
-
 // replaceByMark drops the dependencies of a replica and of a write that are settled, are in the floor, or that
 // spill moves there. It adds a mark in their place, and returns the dependencies that the write carries.
 //
 // The invariant of Fit holds for the write, and likewise for the dependencies of the replica, also after an error.
 // It never drops a mark, so the dependencies that an earlier mark has replaced stay covered.
 func replaceByMark(
-	ctx context.Context, r replicas.Replica, proved, settled token.Deps, floor *catalog.Floor,
-	spill func(token.Deps) (spilled, mark token.Deps, err error),
+	ctx context.Context, r replicas.Replica, proved token.Deps, settled token.Entries, floor *catalog.Floor,
+	spill func(token.Entries) (spilled token.Entries, mark token.Mark, err error),
 ) (carried token.Deps, err error) {
-	all := r.Deps().Join(proved).Without(store.CatalogGroup)
+	all := r.Deps().Entries.Join(proved.Entries)
 	unsettled := all.Beyond(settled)
-	notInFloor, floorMark := beyondFloor(unsettled, floor)
+	covered, floorMark := inFloor(unsettled, floor)
+	notInFloor := unsettled.Beyond(covered)
 	spilled, spillMark, spillErr := spill(notInFloor)
 
 	kept := notInFloor.Beyond(spilled)
@@ -178,42 +170,41 @@ func replaceByMark(
 	mark := floorMark.Join(spillMark) // the later of the two
 
 	var replaceErr error
-	if droppedByReplica := r.Deps().Within(dropped); !droppedByReplica.Empty() {
-		replaceErr = r.Replace(ctx, droppedByReplica, mark)
+	if droppedByReplica := r.Deps().Entries.Within(dropped); !droppedByReplica.Empty() {
+		replaceErr = r.Replace(ctx, token.Deps{Entries: droppedByReplica}, token.Deps{Mark: mark})
 	}
-	return proved.Beyond(dropped).Join(mark), cmp.Or(spillErr, replaceErr)
+	return proved.Replace(dropped, mark), cmp.Or(spillErr, replaceErr)
 }
 
 // spill moves as much of d into the floor as it can. It returns that part, with the entries of deleted
 // keyspaces, and a stable mark that stands for it. They are valid even if there is an error. wait limits the
 // wait for the catalog's majority.
-func (s *Service) spill(ctx context.Context, d token.Deps, wait time.Duration) (spilled, mark token.Deps, err error) {
+func (s *Service) spill(ctx context.Context, d token.Entries, wait time.Duration) (spilled token.Entries, mark token.Mark, err error) {
 	spilled, mark, err = s.addToFloor(ctx, d, wait)
 	if err := s.awaitStable(ctx, mark); err != nil {
-		return token.Deps{}, token.Deps{}, err
+		return token.Entries{}, token.Mark{}, err
 	}
 	return spilled, mark, err
 }
 
 // addToFloor is spill with a mark that may not be stable yet.
-func (s *Service) addToFloor(ctx context.Context, d token.Deps, wait time.Duration) (spilled, mark token.Deps, err error) {
-	rest, mark := beyondFloor(d, s.cfg.Catalog.Floor())
-	spilled = d.Beyond(rest)
+func (s *Service) addToFloor(ctx context.Context, d token.Entries, wait time.Duration) (spilled token.Entries, mark token.Mark, err error) {
+	spilled, mark = inFloor(d, s.cfg.Catalog.Floor())
 	failed := s.spillFailed.Load()
 	paused := wait < floorWait && failed != nil && time.Since(*failed) < spillPause
 	if paused || !s.cfg.Catalog.Version().Allows(clusterversion.Floor) || !s.cfg.Catalog.HasLeader() {
 		return spilled, mark, errNoFloor
 	}
-	safe, deleted := s.replicated(ctx, rest)
+	safe, deleted := s.replicated(ctx, d.Beyond(spilled))
 	spilled = spilled.Join(deleted)
 	if safe.Empty() {
 		return spilled, mark, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	var newer token.Deps
+	var newer token.Mark
 	done := make(chan error, 1)
-	s.spills.add(safe, func(mark token.Deps, err error) { newer = mark; done <- err })
+	s.spills.add(safe, func(mark token.Mark, err error) { newer = mark; done <- err })
 	select {
 	case err = <-done:
 		if err != nil {
@@ -227,7 +218,7 @@ func (s *Service) addToFloor(ctx context.Context, d token.Deps, wait time.Durati
 
 // replicated returns the part of d that the death of one node cannot make unreachable, and the part that
 // belongs to deleted keyspaces. Every holder of a mark waits for the floor, so nothing else may be in it.
-func (s *Service) replicated(ctx context.Context, d token.Deps) (safe, deleted token.Deps) {
+func (s *Service) replicated(ctx context.Context, d token.Entries) (safe, deleted token.Entries) {
 	down := s.downNodes()
 	isSafe := func(f *finding) bool {
 		lacks := func(node string) bool { return !slices.Contains(f.holders, node) && !slices.Contains(down, node) }
@@ -238,14 +229,14 @@ func (s *Service) replicated(ctx context.Context, d token.Deps) (safe, deleted t
 		s.ask(ctx, v, s.slowNodes(), isSafe)
 		safe, deleted = safe.Join(v.where(isSafe)), deleted.Join(v.deleted)
 		d = v.where(func(f *finding) bool { return f.isHeld() && !isSafe(f) })
-		if !d.Size().Exceeds(token.Small) || time.Since(began) >= replicationWait || sleep.For(ctx, pause) != nil {
+		if d.Size().IsSmall() || time.Since(began) >= replicationWait || sleep.For(ctx, pause) != nil {
 			return safe, deleted
 		}
 	}
 }
 
 // writeFloor adds d to the floor, and returns the mark.
-func (s *Service) writeFloor(ctx context.Context, d token.Deps) (token.Deps, error) {
+func (s *Service) writeFloor(ctx context.Context, d token.Entries) (token.Mark, error) {
 	limited := deadline.Soft(ctx, floorWait)
 	defer limited.Free()
 	mark, err := s.cfg.Catalog.Spill(limited, d)
@@ -255,16 +246,16 @@ func (s *Service) writeFloor(ctx context.Context, d token.Deps) (token.Deps, err
 		return mark, err
 	}
 	s.spillFailed.Store(nil)
-	s.announcements.add(token.Deps{}, func(token.Deps, error) {})
+	s.announcements.add(token.Entries{}, func(token.Entries, error) {})
 	return mark, nil
 }
 
 // announce makes the catalog's followers apply the last spill. Without another entry in the log they would
 // learn of its commit only with the leader's next idle message, and the mark would not be stable until then.
-func (s *Service) announce(ctx context.Context, _ token.Deps) (token.Deps, error) {
+func (s *Service) announce(ctx context.Context, _ token.Entries) (token.Entries, error) {
 	ctx, cancel := context.WithTimeout(ctx, floorWait)
 	defer cancel()
-	return token.Deps{}, s.cfg.Catalog.Touch(ctx)
+	return token.Entries{}, s.cfg.Catalog.Touch(ctx)
 }
 
 // compactFloor merges the records that were created between two revisions, without what is settled.
@@ -298,24 +289,29 @@ func (s *Service) tidy(ctx context.Context) error {
 }
 
 // relieveCrowded spills the dependencies of all Large groups that this node can write to, with one write to the floor.
-// It ignores errors, because the next round tries again.
+// Other groups that have a mark only drop what is in the floor already. It ignores errors, because the next round tries again.
 func (s *Service) relieveCrowded(ctx context.Context) {
 	crowded := make(map[store.GroupID]replicas.Replica)
-	var all []token.Deps
+	var all []token.Entries
 	for id, r := range s.cfg.Replicas.All() {
-		if _, ap := r.(replicas.AP); r.Deps().Size().Exceeds(token.Large) && (ap || r.Status().Role == "leader") {
-			crowded[id], all = r, append(all, r.Deps())
+		d := r.Deps()
+		large := s.isCrowded(d.Entries)
+		stale := !d.Mark.Empty() && !d.Entries.Within(s.floors.stable.Load().Deps.Entries).Size().IsSmall()
+		if _, ap := r.(replicas.AP); (large || stale) && (ap || r.Status().Role == "leader") {
+			if crowded[id] = r; large {
+				all = append(all, d.Entries)
+			}
 		}
 	}
 	if len(crowded) == 0 {
 		return
 	}
 	_, settled := s.deps.progress()
-	spilled, mark, _ := s.spill(ctx, token.JoinAll(all).Without(store.CatalogGroup).Beyond(settled), floorWait)
+	spilled, mark, _ := s.spill(ctx, token.JoinAll(all).Beyond(settled), floorWait)
 	ctx, cancel := context.WithTimeout(ctx, floorWait)
 	defer cancel()
 	inParallel(ctx, slices.Collect(maps.Keys(crowded)), func(id store.GroupID) {
-		_, _ = replaceByMark(ctx, crowded[id], token.Deps{}, settled, s.floors.stable.Load(), func(token.Deps) (token.Deps, token.Deps, error) {
+		_, _ = replaceByMark(ctx, crowded[id], token.Deps{}, settled, s.floors.stable.Load(), func(token.Entries) (token.Entries, token.Mark, error) {
 			return spilled, mark, nil
 		})
 	})

@@ -13,7 +13,9 @@ import (
 // Revisions of the catalog: that of an earlier mark, of the floor's only record, and of a spill.
 const earlierRevision, floorRevision, spillRevision = 3, 5, 9
 
-func markAt(revision uint64) token.Deps { return token.MarkAt(token.Component{ID: 1, N: revision}) }
+func markAt(revision uint64) token.Deps {
+	return token.Deps{Mark: token.Mark{Epoch: 1, Revision: revision}}
+}
 
 // fixedCatalog is a replica of the catalog that shows one record of the floor, and then closes.
 type fixedCatalog struct {
@@ -87,12 +89,12 @@ func TestMarkCoversWhatItReplaces(t *testing.T) {
 func checkReplaceByMark(t *testing.T, noted, proved, settled, spillable token.Deps, floor *catalog.Floor) {
 	r := &notingReplica{noted: noted}
 	var spilled token.Deps
-	carried, err := replaceByMark(t.Context(), r, proved, settled, floor, func(d token.Deps) (_, mark token.Deps, _ error) {
-		spilled = d.Within(spillable)
+	carried, err := replaceByMark(t.Context(), r, proved, settled.Entries, floor, func(d token.Entries) (_ token.Entries, mark token.Mark, _ error) {
+		spilled.Entries = d.Within(spillable.Entries)
 		if !spilled.Empty() {
-			mark = markAt(spillRevision)
+			mark = markAt(spillRevision).Mark
 		}
-		return spilled, mark, nil
+		return spilled.Entries, mark, nil
 	})
 	fail := func(problem string) {
 		t.Fatalf("%s: noted %v becomes %v, proved %v becomes %v; settled %v, floor %v, spilled %v, error %v",
@@ -100,7 +102,7 @@ func checkReplaceByMark(t *testing.T, noted, proved, settled, spillable token.De
 	}
 	// covered returns d, joined with the settled dependencies and those that its mark replaces.
 	covered := func(d token.Deps) token.Deps {
-		revision := d.Position().N
+		revision := d.Mark.Revision
 		if revision >= floorRevision {
 			d = d.Join(floor.Deps)
 		}

@@ -81,16 +81,16 @@ func nonMembers(t shard.Topology, group store.GroupID) (nodes []string) {
 // ofUnchangedGroups returns the part of settled whose groups still have the members that they have in t.
 // Otherwise a member may have left, and those that answered did not wait for it. It asks the catalog's
 // majority, unless all nodes are members of these groups.
-func (s *Service) ofUnchangedGroups(ctx context.Context, t shard.Topology, settled token.Deps) token.Deps {
+func (s *Service) ofUnchangedGroups(ctx context.Context, t shard.Topology, settled token.Entries) token.Entries {
 	everywhere := settled.Select(func(group store.GroupID) bool { return len(nonMembers(t, group)) == 0 })
-	if everywhere.Len() == settled.Len() || !s.cfg.Catalog.Sync(ctx) {
+	if settled.Beyond(everywhere).Empty() || !s.cfg.Catalog.Sync(ctx) {
 		return everywhere
 	}
 	return sameMembers(t, s.cfg.Catalog.Topology(), settled)
 }
 
 // sameMembers returns the part of d whose groups have not changed between two states of the catalog.
-func sameMembers(before, after shard.Topology, d token.Deps) token.Deps {
+func sameMembers(before, after shard.Topology, d token.Entries) token.Entries {
 	return d.Select(func(group store.GroupID) bool {
 		was, _ := before.KeyspaceByID(group.Keyspace)
 		is, _ := after.KeyspaceByID(group.Keyspace)

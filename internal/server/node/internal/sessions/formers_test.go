@@ -58,7 +58,7 @@ func TestOtherNodesAreAskedOnceAfterEachChangeOfMembers(t *testing.T) {
 }
 
 func TestAnswerOfAGroupThatHasMovedSinceIsIgnored(t *testing.T) {
-	settled, err := token.DepsOf(movedGroup, token.EncodeEntry([]token.Component{{ID: 1, N: 1}}))
+	settled, err := token.EntriesOf(movedGroup, token.EncodeEntry([]token.Component{{ID: 1, N: 1}}))
 	if err != nil {
 		t.Fatal(err)
 	}

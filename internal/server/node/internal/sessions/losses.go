@@ -2,6 +2,7 @@ package sessions
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -16,7 +17,7 @@ import (
 // with the count of that time, by which it learns of the loss.
 
 // unsynced returns the part of d that belongs to keyspaces without fsync.
-func unsynced(t shard.Topology, d token.Deps) token.Deps {
+func unsynced(t shard.Topology, d token.Entries) token.Entries {
 	return d.Select(func(group store.GroupID) bool {
 		k, _ := t.KeyspaceByID(group.Keyspace)
 		return k.Durability == store.OS || k.Durability == store.Memory
@@ -24,20 +25,10 @@ func unsynced(t shard.Topology, d token.Deps) token.Deps {
 }
 
 // receiptsFor returns the floor's receipts for the keyspaces in d.
-func receiptsFor(d token.Deps, floor *catalog.Floor) (receipts token.Deps) {
-	for group := range d.All() {
-		receipts = receipts.Join(floor.Deps.NewReceipt(group.Keyspace))
-	}
-	return receipts
-}
-
-// receiptsOfDeleted returns the receipts in seen whose keyspaces this node knows to be deleted.
-func (s *Service) receiptsOfDeleted(seen token.Deps) (receipts token.Deps) {
-	for _, id := range seen.Receipts() {
-		knew := s.deps.knows(id) // before the look at what there is now
-		if _, exists := s.cfg.Catalog.Topology().KeyspaceByID(id); knew && !exists {
-			receipts = receipts.Join(seen.Receipt(id))
-		}
+func receiptsFor(d token.Entries, floor *catalog.Floor) token.Counts {
+	receipts := make(token.Counts)
+	for group := range d.Groups() {
+		receipts[group.Keyspace] = floor.Deps.Losses[group.Keyspace]
 	}
 	return receipts
 }
@@ -50,7 +41,7 @@ func (s *Service) reviewFloor(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, floorWait)
 	defer cancel()
 	floor := s.cfg.Catalog.Floor()
-	v := s.locate(ctx, unsynced(s.cfg.Catalog.Topology(), floor.Deps).Join(floor.Deps.LongerThan(longEntry)), locateWait)
+	v := s.locate(ctx, unsynced(s.cfg.Catalog.Topology(), floor.Deps.Entries).Join(floor.Deps.Entries.LongerThan(longEntry)), locateWait)
 	s.ask(ctx, v, s.downNodes(), (*finding).isHeld)
 	s.reviseFloor(ctx, floor, v)
 }
@@ -58,7 +49,8 @@ func (s *Service) reviewFloor(ctx context.Context) {
 // reviseFloor applies a survey of the floor to its ap entries. It replaces closed actors by their closures and,
 // without fsync, lost writes by a higher count of losses. It reports whether it has found such writes.
 func (s *Service) reviseFloor(ctx context.Context, floor *catalog.Floor, v *survey) (lost bool) {
-	var old, by []token.Deps
+	var old, by []token.Entries
+	losses := make(token.Counts)
 	for group, f := range v.groups {
 		switch {
 		case f.mode != store.AP:
@@ -66,21 +58,23 @@ func (s *Service) reviseFloor(ctx context.Context, floor *catalog.Floor, v *surv
 			actors, closures := f.seen.Fold(f.held)
 			old, by = append(old, actors), append(by, closures)
 		case f.durability != store.Fsync && len(f.unreachable()) == 0 && f.isLost(group):
-			old, by, lost = append(old, f.lacking), append(by, f.lacking.LowerTo(f.held), floor.Deps.NextLoss(group.Keyspace)), true
+			old, by = append(old, f.lacking), append(by, f.lacking.LowerTo(f.held))
+			losses[group.Keyspace] = floor.Deps.Losses[group.Keyspace] + 1
 		}
 	}
-	if err := s.cfg.Catalog.ReplaceInFloor(ctx, floor, token.JoinAll(old), token.JoinAll(by)); err != nil {
+	if err := s.cfg.Catalog.ReplaceInFloor(ctx, floor, token.Deps{Entries: token.JoinAll(old)}, token.Deps{Entries: token.JoinAll(by), Losses: losses}); err != nil {
 		s.cfg.Logger.Debug("the floor is not revised yet", "node", s.cfg.Node, "error", err)
 	}
-	return lost
+	return len(losses) > 0
 }
 
 // lostByReceipts returns as lost all groups of the keyspaces that have lost writes since the receipts in seen, apart
 // from those in missing, and then the catalog's group. v is the survey of seen. It also returns the current receipts.
-func (s *Service) lostByReceipts(seen token.Deps, v *survey, missing []*kvpb.MissingWrites) (lost []*kvpb.MissingWrites, receipts token.Deps) {
+func (s *Service) lostByReceipts(seen token.Deps, v *survey, missing []*kvpb.MissingWrites) (lost []*kvpb.MissingWrites, receipts token.Counts) {
 	floor, outdated := s.cfg.Catalog.Floor().Deps, false
-	for _, id := range seen.Receipts() {
-		receipts = receipts.Join(floor.NewReceipt(id))
+	receipts = make(token.Counts)
+	for _, id := range slices.Sorted(maps.Keys(seen.Receipts)) {
+		receipts[id] = floor.Losses[id]
 		if !floor.LostSince(seen, id) {
 			continue
 		}
@@ -91,7 +85,7 @@ func (s *Service) lostByReceipts(seen token.Deps, v *survey, missing []*kvpb.Mis
 				continue
 			}
 			m, group := &kvpb.MissingWrites{KeyspaceId: id, Shard: n, Lost: true}, store.GroupID{Keyspace: id, Shard: n}
-			held, _ := token.DepsOf(group, floor.Of(group)) // it was encoded just now
+			held := floor.Entries.Only(group)
 			if f := v.groups[group]; f != nil {
 				held = held.Join(f.held).Join(f.seen)
 			}
@@ -100,7 +94,7 @@ func (s *Service) lostByReceipts(seen token.Deps, v *survey, missing []*kvpb.Mis
 		}
 	}
 	if outdated {
-		lost = append(lost, &kvpb.MissingWrites{KeyspaceId: store.CatalogKeyspace, Lost: true, Held: seen.Mark().Join(receipts).Of(store.CatalogGroup)})
+		lost = append(lost, &kvpb.MissingWrites{KeyspaceId: store.CatalogKeyspace, Lost: true, Held: token.Deps{Mark: seen.Mark, Receipts: receipts}.Of(store.CatalogGroup)})
 	}
 	return lost, receipts
 }

@@ -28,7 +28,7 @@ type floors struct {
 	stabilized wake.Broadcast                // stable has changed
 	wanted     chan struct{}                 // tells stabilize that a spill waits for a newer one
 	fetched    atomic.Pointer[catalog.Floor] // from a peer; nil if none was needed
-	fetches    batcher
+	fetches    batcher[token.Entries]
 }
 
 // stabilize keeps the stable floor up to date until ctx ends.
@@ -36,7 +36,7 @@ func (s *Service) stabilize(ctx context.Context) error {
 	for {
 		last := s.floors.stable.Load()
 		floor, ok := s.cfg.Catalog.AwaitFloor(ctx, func(f *catalog.Floor) bool { return f != last })
-		if ok && !floor.Mark().Beyond(last.Mark()).Empty() && s.awaitDemand(ctx) {
+		if ok && !last.Mark().Covers(floor.Mark()) && s.awaitDemand(ctx) {
 			floor = s.cfg.Catalog.Floor()
 			s.awaitPeers(ctx, floor.Mark(), last.Mark())
 			s.awaitSilence(ctx)
@@ -66,14 +66,14 @@ func (s *Service) awaitDemand(ctx context.Context) bool {
 
 // awaitPeers waits until the catalogs of the other nodes have reached mark. It does not wait for nodes that are down
 // or silent, or that have not even reached the previous mark.
-func (s *Service) awaitPeers(ctx context.Context, mark, previous token.Deps) {
+func (s *Service) awaitPeers(ctx context.Context, mark, previous token.Mark) {
 	ctx, cancel := context.WithTimeout(ctx, stableWait)
 	defer cancel()
 	began, nodes, slow := time.Now(), s.otherNodes(), s.slowNodes()
 	answers := make(chan nodeAnswer, len(nodes))
 	awaited := make(map[string]bool)
 	for _, node := range nodes {
-		if s.question(node, mark, false, answers); !slices.Contains(slow, node) {
+		if s.question(node, mark.Entries(), false, answers); !slices.Contains(slow, node) {
 			awaited[node] = true
 		}
 	}
@@ -82,10 +82,10 @@ func (s *Service) awaitPeers(ctx context.Context, mark, previous token.Deps) {
 		case a := <-answers:
 			h := a.held[store.CatalogGroup]
 			current, _ := token.DepsOf(store.CatalogGroup, h.Current) // empty if the node has not responded
-			if !awaited[a.node] || len(h.Lacks) == 0 || !previous.Beyond(current).Empty() {
+			if !awaited[a.node] || len(h.Lacks) == 0 || !current.Mark.Covers(previous) {
 				delete(awaited, a.node)
 			} else { // the pauses for different nodes must not add up
-				time.AfterFunc(max(minProofPause, time.Since(began)/16), func() { s.question(a.node, mark, false, answers) })
+				time.AfterFunc(max(minProofPause, time.Since(began)/16), func() { s.question(a.node, mark.Entries(), false, answers) })
 			}
 		case <-ctx.Done():
 			return
@@ -104,7 +104,7 @@ func (s *Service) awaitSilence(ctx context.Context) {
 }
 
 // awaitStable waits until a mark is stable.
-func (s *Service) awaitStable(ctx context.Context, mark token.Deps) error {
+func (s *Service) awaitStable(ctx context.Context, mark token.Mark) error {
 	ctx, cancel := context.WithTimeout(ctx, floorWait)
 	defer cancel()
 	for {
@@ -122,7 +122,7 @@ func (s *Service) awaitStable(ctx context.Context, mark token.Deps) error {
 }
 
 // awaitMark returns a floor that has reached the mark, from this node's catalog or from that of a peer.
-func (s *Service) awaitMark(ctx context.Context, mark token.Deps) (*catalog.Floor, error) {
+func (s *Service) awaitMark(ctx context.Context, mark token.Mark) (*catalog.Floor, error) {
 	for pause := minProofPause; ; pause = min(2*pause, maxProofPause) {
 		floor := s.newestFloor()
 		if floor.Reached(mark) {
@@ -131,12 +131,12 @@ func (s *Service) awaitMark(ctx context.Context, mark token.Deps) (*catalog.Floo
 		if ctx.Err() != nil {
 			return nil, &store.Error{
 				Code: store.SessionUnreachable, Cause: context.Cause(ctx),
-				Msg: fmt.Sprintf("the session has seen revision %d of the catalog, and this node has revision %d", mark.Position().N, floor.Revision()),
+				Msg: fmt.Sprintf("the session has seen revision %d of the catalog, and this node has revision %d", mark.Revision, floor.Revision()),
 				Try: "a node that reaches a majority of the cluster",
 			}
 		}
 		if pause > minProofPause { // the node's own catalog may be about to apply it
-			s.floors.fetches.add(token.Deps{}, func(token.Deps, error) {})
+			s.floors.fetches.add(token.Entries{}, func(token.Entries, error) {})
 		}
 		limited, cancel := context.WithTimeout(ctx, pause)
 		s.cfg.Catalog.AwaitFloor(limited, func(f *catalog.Floor) bool { return f.Reached(mark) })
@@ -147,7 +147,7 @@ func (s *Service) awaitMark(ctx context.Context, mark token.Deps) (*catalog.Floo
 // newestFloor returns the floor of this node's catalog, or the fetched one if that is newer.
 func (s *Service) newestFloor() *catalog.Floor {
 	own := s.cfg.Catalog.Floor()
-	if fetched := s.floors.fetched.Load(); fetched != nil && !own.Reached(token.MarkAt(fetched.Position())) {
+	if fetched := s.floors.fetched.Load(); fetched != nil && !own.Reached(fetched.Position()) {
 		return fetched
 	}
 	return own
@@ -155,12 +155,12 @@ func (s *Service) newestFloor() *catalog.Floor {
 
 // fetchFloor reads the floor of a peer whose catalog is ahead, if there is one. It does not look for the marks of
 // the waiting requests, because a forged one would hide the others.
-func (s *Service) fetchFloor(ctx context.Context, _ token.Deps) (none token.Deps, err error) {
+func (s *Service) fetchFloor(ctx context.Context, _ token.Entries) (none token.Entries, err error) {
 	ctx, cancel := context.WithTimeout(ctx, floorWait)
 	defer cancel()
 	next := s.newestFloor().Position()
-	next.N++
-	v := s.locate(ctx, token.MarkAt(next), locateWait)
+	next.Revision++
+	v := s.locate(ctx, next.Entries(), locateWait)
 	s.ask(ctx, v, s.slowNodes(), (*finding).isHeld)
 	f := v.groups[store.CatalogGroup]
 	if f == nil || !f.isHeld() || f.holders[0] == s.cfg.Node {

@@ -34,23 +34,23 @@ type tracker struct {
 	grown wake.Broadcast // there is new evidence
 
 	mu      sync.Mutex
-	proved  token.Deps      // a member held it, or a node vouched for it, up to a period ago
-	settled token.Deps      // every member holds it
+	proved  token.Entries   // a member held it, or a node signed or vouched for it, up to a period ago
+	settled token.Entries   // every member holds it
 	known   map[uint64]bool // IDs of keyspaces that this node has heard of since it started
 }
 
 // progress returns, for each group, the entry that some member is known to hold and the entry that all hold.
-func (d *tracker) progress() (proved, settled token.Deps) {
+func (d *tracker) progress() (proved, settled token.Entries) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.proved, d.settled
 }
 
 // prove adds entries that are proved.
-func (d *tracker) prove(held token.Deps) { d.addEvidence(held, token.Deps{}) }
+func (d *tracker) prove(held token.Entries) { d.addEvidence(held, token.Entries{}) }
 
 // addEvidence adds entries that are proved, and entries that are settled.
-func (d *tracker) addEvidence(proved, settled token.Deps) {
+func (d *tracker) addEvidence(proved, settled token.Entries) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if proved.Beyond(d.proved).Empty() && settled.Beyond(d.settled).Empty() {
@@ -61,13 +61,13 @@ func (d *tracker) addEvidence(proved, settled token.Deps) {
 }
 
 // unproved returns the part of deps that is neither proved nor settled.
-func (d *tracker) unproved(deps token.Deps) token.Deps {
+func (d *tracker) unproved(deps token.Entries) token.Entries {
 	proved, settled := d.progress()
 	return deps.Beyond(proved).Beyond(settled)
 }
 
 // awaitProof waits until deps is proved, for at most limit. It returns the part that is not.
-func (d *tracker) awaitProof(ctx context.Context, deps token.Deps, limit time.Duration) token.Deps {
+func (d *tracker) awaitProof(ctx context.Context, deps token.Entries, limit time.Duration) token.Entries {
 	timeout := time.NewTimer(limit)
 	defer timeout.Stop()
 	for {
@@ -108,11 +108,11 @@ func (d *tracker) knows(keyspace uint64) bool {
 func (d *tracker) discardProofs() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.proved = token.Deps{}
+	d.proved = token.Entries{}
 }
 
 // addSettled adds what all members of existing groups hold. It drops long entries first, which are mostly closed actors.
-func (d *tracker) addSettled(more token.Deps, there func(store.GroupID) bool) token.Deps {
+func (d *tracker) addSettled(more token.Entries, there func(store.GroupID) bool) token.Entries {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.settled = d.settled.Beyond(d.settled.LongerThan(longEntry)).Join(more).Select(there)
@@ -121,56 +121,68 @@ func (d *tracker) addSettled(more token.Deps, there func(store.GroupID) bool) to
 
 // Prove returns the part of seen that the group has to note: the entries that are proved and not settled. The group's
 // own dependencies were proved when it noted them. A mark is proved by a catalog that has reached it.
-func (s *Service) Prove(ctx context.Context, group store.GroupID, seen token.Deps, session token.Token) (token.Deps, error) {
-	mark := seen.Mark()
-	if !mark.Empty() {
-		floor, err := s.awaitMark(ctx, mark)
+func (s *Service) Prove(ctx context.Context, group store.GroupID, seen token.Deps, session token.Token) (noted token.Deps, err error) {
+	if !seen.Mark.Empty() {
+		floor, err := s.awaitMark(ctx, seen.Mark)
 		if err != nil {
-			return token.Deps{}, err
+			return noted, err
 		}
-		if seen = seen.Without(store.CatalogGroup); !floor.Needs(mark) {
-			mark = token.Deps{}
+		for keyspace := range seen.Receipts {
+			if _, err := s.Floor(ctx, seen, store.GroupID{Keyspace: keyspace}); err != nil {
+				return noted, err
+			}
+		}
+		if floor.Needs(seen.Mark) {
+			noted.Mark = seen.Mark
 		}
 	}
-	proved, settled := s.deps.progress()
-	open := seen.Beyond(settled)
-	unproved := open.Beyond(proved)
+	unproved := s.deps.unproved(seen.Entries)
 	if r, ok := s.cfg.Replicas.Find(group); ok {
-		unproved = unproved.Beyond(r.Deps())
+		unproved = unproved.Beyond(r.Deps().Entries)
 	}
-	gone, err := s.awaitEvidence(ctx, s.needEvidence(unproved, &session))
+	gone, err := s.awaitEvidence(ctx, unproved, &session)
 	if err != nil {
 		return token.Deps{}, err
 	}
-	proved, settled = s.deps.progress()
-	return open.Beyond(gone).Beyond(settled).WithoutRestored(proved).Join(mark), nil
+	proved, settled := s.deps.progress()
+	noted.Entries = seen.Entries.Beyond(gone).Beyond(settled).WithoutRestored(proved)
+	return noted, nil
 }
 
-// needEvidence returns the part of d that is neither held by this node nor signed. It ignores the signature of an
-// entry that is known to be undone.
-func (s *Service) needEvidence(d token.Deps, session *token.Token) token.Deps {
-	var undone token.Deps
-	lacking := d.Select(func(group store.GroupID) bool {
-		entry, lost := d.Of(group), false
-		if r, ok := s.cfg.Replicas.Find(group); !ok {
-			lost = s.isDeleted(group)
+// proveLocally proves the components of d that this node holds, that are signed, or that it has recorded, and returns
+// the rest. It ignores the signature of an entry that is known to be undone. It also proves the current state of its
+// replicas of these groups, which shows whether a group was restored, and which the next writes depend on.
+func (s *Service) proveLocally(d token.Entries, session *token.Token) token.Entries {
+	var held, undone []token.Entries
+	for group, entry := range d.All() {
+		r, ok := s.cfg.Replicas.Find(group)
+		if !ok {
+			continue
+		}
+		if h, serves := r.Holding(entry); serves {
+			lacks, _ := token.EntriesOf(group, h.Lacks) // both were encoded by this node
+			current, _ := token.EntriesOf(group, h.Current)
+			held = append(held, current, d.Only(group).Beyond(lacks))
+			if h.Lost {
+				undone = append(undone, lacks)
+			}
 		} else if r.Holds(entry) {
-			return false
-		} else if h, serves := r.Holding(entry); serves {
-			lost = h.Lost
+			held = append(held, d.Only(group))
 		}
-		if lost {
-			undone = undone.Join(d.Beyond(d.Without(group)))
-		}
-		return true
-	})
-	return lacking.Beyond(s.signed(lacking.Beyond(undone), session))
+	}
+	proved := token.JoinAll(held)
+	proved = proved.Join(s.signed(d.Beyond(proved).Beyond(token.JoinAll(undone)), session))
+	if d = d.Beyond(proved); !d.Empty() {
+		proved = proved.Join(s.Vouch(slices.Collect(d.Groups())).Recorded.Entries)
+	}
+	s.deps.prove(proved)
+	return s.deps.unproved(d)
 }
 
 // awaitArrival waits briefly until this node's ap replicas hold their entries in d, and returns the rest of d. Such
 // writes left their node together with the session, so they arrive sooner than a response from another region would.
 // Among near nodes it does not wait, because replication is batched and a question is faster.
-func (s *Service) awaitArrival(ctx context.Context, d token.Deps) token.Deps {
+func (s *Service) awaitArrival(ctx context.Context, d token.Entries) token.Entries {
 	distant := func(n shard.Node) bool { return s.cfg.Distant(n.Name) }
 	if !slices.ContainsFunc(s.cfg.Catalog.Topology().Nodes, distant) {
 		return d
@@ -186,7 +198,7 @@ func (s *Service) awaitArrival(ctx context.Context, d token.Deps) token.Deps {
 
 // awaitEvidence repeats a survey until members hold everything in unproved, or nodes vouch for it. It returns the
 // entries that need no proof, because their groups were deleted or restored.
-func (s *Service) awaitEvidence(ctx context.Context, unproved token.Deps) (gone token.Deps, err error) {
+func (s *Service) awaitEvidence(ctx context.Context, unproved token.Entries, session *token.Token) (gone token.Entries, err error) {
 	if unproved.Empty() {
 		return gone, nil
 	}
@@ -194,8 +206,7 @@ func (s *Service) awaitEvidence(ctx context.Context, unproved token.Deps) (gone 
 	unproved = unproved.Beyond(gone)
 	var last *survey
 	for pause := minProofPause; ; pause = min(2*pause, maxProofPause) {
-		s.proveLocally(unproved)
-		if unproved = s.deps.unproved(unproved); last == nil {
+		if unproved = s.proveLocally(unproved, session); last == nil && !unproved.Empty() {
 			unproved = s.awaitArrival(ctx, unproved)
 		}
 		if unproved.Empty() {
@@ -223,7 +234,7 @@ func (s *Service) awaitEvidence(ctx context.Context, unproved token.Deps) (gone 
 		if unproved = s.deps.awaitProof(ctx, unproved, pause); ctx.Err() == nil {
 			continue
 		}
-		for group := range unproved.All() {
+		for group := range unproved.Groups() {
 			return gone, s.unreachable(group, last.groups[group].unreachable(), context.Cause(ctx))
 		}
 	}
@@ -231,7 +242,7 @@ func (s *Service) awaitEvidence(ctx context.Context, unproved token.Deps) (gone 
 
 // seekEvidence returns a survey of unproved. If that is slow, it also asks all nodes to vouch, and interrupts the
 // survey once they have. So a write does not wait for members beyond a partition.
-func (s *Service) seekEvidence(ctx context.Context, unproved token.Deps, shared bool) *survey {
+func (s *Service) seekEvidence(ctx context.Context, unproved token.Entries, shared bool) *survey {
 	ctx, interrupt := context.WithCancel(ctx)
 	defer interrupt()
 	slow := time.AfterFunc(vouchDelay, func() {

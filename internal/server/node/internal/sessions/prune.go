@@ -33,14 +33,14 @@ const (
 func (s *Service) dropSettled(ctx context.Context) error {
 	tick := time.NewTicker(settlePeriod)
 	defer tick.Stop()
-	var was token.Deps // noted
+	var was token.Entries // noted
 	var since time.Time
 	for {
 		select {
 		case <-tick.C:
 			s.deps.discardProofs()
 		case <-s.crowded:
-			if sleep.For(ctx, min(crowdedPeriod*time.Duration(1+was.Len()/settleAtOnce), settlePeriod)) != nil {
+			if sleep.For(ctx, min(crowdedPeriod*time.Duration(1+was.Size().Groups/settleAtOnce), settlePeriod)) != nil {
 				return nil
 			}
 		case <-ctx.Done():
@@ -53,25 +53,27 @@ func (s *Service) dropSettled(ctx context.Context) error {
 		floor := s.cfg.Catalog.Floor()
 		_, leads := s.cfg.Replicas.Leader(store.CatalogGroup)
 		if leads {
-			all = append(all, floor.Deps.Beyond(unsynced(s.cfg.Catalog.Topology(), floor.Deps)))
+			all = append(all, floor.Deps.Replace(unsynced(s.cfg.Catalog.Topology(), floor.Deps.Entries), token.Mark{}))
 			s.settling.Store(floor.Revision())
 		}
 		noted := token.JoinAll(all)
 		if !noted.Empty() || leads && !floor.Deps.Empty() {
-			asked := noted.Without(store.CatalogGroup)
+			asked := noted.Entries
 			if !leads && s.isLarge() {
 				// New dependencies that are in the floor wait for a later round, by when a mark has replaced most of them.
-				asked = asked.Beyond(floor.Deps).Join(asked.Within(was))
+				asked = asked.Beyond(floor.Deps.Entries).Join(asked.Within(was))
 			}
 			settled := s.findSettled(ctx, asked, was, time.Since(since))
 			if leads {
 				s.reviewFloor(ctx)
-				s.compactFloor(ctx, 0, floor.Revision(), settled.Beyond(unsynced(s.cfg.Catalog.Topology(), settled)))
+				t, ofDeleted := s.cfg.Catalog.Topology(), maps.Clone(floor.Deps.Losses)
+				maps.DeleteFunc(ofDeleted, func(id, _ uint64) bool { _, exists := t.KeyspaceByID(id); return exists })
+				s.compactFloor(ctx, 0, floor.Revision(), token.Deps{Entries: settled.Beyond(unsynced(t, settled)), Losses: ofDeleted})
 			}
 			s.dropDependencies(ctx, settled)
 			wake.Notify(s.untidy) // tidy spills the dependencies that remain
 		}
-		was, since = noted, time.Now()
+		was, since = noted.Entries, time.Now()
 	}
 }
 
@@ -92,7 +94,7 @@ func inParallel(ctx context.Context, groups []store.GroupID, do func(store.Group
 
 // findSettled returns the dependencies that nobody needs to wait for, among those noted just now
 // and those that were noted as long ago as ago. It asks groups for at most twice settleWait.
-func (s *Service) findSettled(ctx context.Context, noted, was token.Deps, ago time.Duration) token.Deps {
+func (s *Service) findSettled(ctx context.Context, noted, was token.Entries, ago time.Duration) token.Entries {
 	limited, cancel := context.WithTimeout(ctx, 2*settleWait)
 	defer cancel()
 	began, down := time.Now(), s.downNodes()
@@ -100,17 +102,22 @@ func (s *Service) findSettled(ctx context.Context, noted, was token.Deps, ago ti
 	placed := s.locate(limited, noted.Beyond(settled), settleWait)
 	t := s.cfg.Catalog.Topology()
 	var mu sync.Mutex
-	var found []token.Deps
+	var found []token.Entries
 	// The order is that of a map, so that silent groups do not delay the same others in every round.
-	inParallel(limited, slices.Collect(maps.Keys(s.maySettle(limited, placed, down))), func(group store.GroupID) {
+	groups := slices.DeleteFunc(slices.Collect(maps.Keys(placed.groups)), func(group store.GroupID) bool {
+		f := placed.groups[group] // the leader of a cp group would wait for all members
+		return f.mode == store.CP && slices.ContainsFunc(f.members, func(node string) bool { return slices.Contains(down, node) })
+	})
+	inParallel(limited, groups, func(group store.GroupID) {
 		entry, _ := s.settledOf(limited, t, group, was.Of(group), ago+time.Since(began), down) // the next round asks again
-		if one, err := token.DepsOf(group, entry); err == nil {
+		if one, err := token.EntriesOf(group, entry); err == nil && entry != nil {
 			mu.Lock()
 			defer mu.Unlock()
 			found = append(found, one)
+			delete(placed.groups, group)
 		}
 	})
-	settled = s.ofUnchangedGroups(ctx, t, token.JoinAll(found))
+	settled = s.ofUnchangedGroups(ctx, t, token.JoinAll(found).Join(s.findUndone(ctx, t, placed)))
 	now := s.cfg.Catalog.Topology()
 	s.formers.forgetDeleted(now)
 	return s.deps.addSettled(settled, func(group store.GroupID) bool {
@@ -119,18 +126,19 @@ func (s *Service) findSettled(ctx context.Context, noted, was token.Deps, ago ti
 	}).Join(placed.deleted)
 }
 
-// maySettle returns the groups that are worth asking. The leader of a cp group waits for all members, so
-// while one is down the group is asked only if it was restored.
-func (s *Service) maySettle(ctx context.Context, placed *survey, down []string) map[store.GroupID]*finding {
-	groups, blocked := placed.groups, &survey{groups: make(map[store.GroupID]*finding)}
-	for group, f := range groups {
-		if f.mode == store.CP && slices.ContainsFunc(f.members, func(node string) bool { return slices.Contains(down, node) }) {
-			blocked.groups[group] = f
+// findUndone completes a survey of groups that cannot settle, and returns the entries that a restore or a loss has
+// undone. These need not wait for a node that is down: they would only fail the sessions that inherit them.
+func (s *Service) findUndone(ctx context.Context, t shard.Topology, v *survey) (undone token.Entries) {
+	s.ask(ctx, v, s.slowNodes(), func(f *finding) bool { return f.isHeld() || f.mode == store.CP && len(f.answered) > 0 })
+	for group, f := range v.groups {
+		k, _ := t.KeyspaceByID(group.Keyspace)
+		if f.mode == store.CP && f.lost {
+			undone = undone.Join(f.held.EpochStarts())
+		} else if f.isLost(group) && len(f.unreachable()) == 0 && slices.Equal(f.members, k.Members(group.Shard)) {
+			undone = undone.Join(f.lacking.Actors())
 		}
 	}
-	s.ask(ctx, blocked, down, func(f *finding) bool { return len(f.answered) > 0 })
-	maps.DeleteFunc(groups, func(group store.GroupID, f *finding) bool { return blocked.groups[group] != nil && !f.lost })
-	return groups
+	return undone
 }
 
 // downNodes returns the nodes of the catalog that gossip does not list as alive.
@@ -180,7 +188,7 @@ func (s *Service) settledOf(ctx context.Context, t shard.Topology, group store.G
 
 // dropDependencies tells the groups of this node to drop what is settled, and marks that stand for
 // nothing any more.
-func (s *Service) dropDependencies(ctx context.Context, settled token.Deps) {
+func (s *Service) dropDependencies(ctx context.Context, settled token.Entries) {
 	ctx, cancel := context.WithTimeout(ctx, settleWait)
 	defer cancel()
 	inParallel(ctx, s.cfg.Replicas.IDs(), func(id store.GroupID) {
@@ -189,9 +197,9 @@ func (s *Service) dropDependencies(ctx context.Context, settled token.Deps) {
 			return
 		}
 		noted := r.Deps()
-		old := noted.Within(settled)
-		if !s.cfg.Catalog.Floor().Needs(noted) {
-			old = old.Join(noted.Mark())
+		old := token.Deps{Entries: noted.Entries.Within(settled)}
+		if !s.cfg.Catalog.Floor().Needs(noted.Mark) {
+			old.Mark = noted.Mark
 		}
 		if old.Empty() {
 			return

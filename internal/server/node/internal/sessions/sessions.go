@@ -67,11 +67,11 @@ type Service struct {
 	formers       formerMembers
 	floors        floors
 	jobs          jobs
-	spills        batcher       // of writes to the floor
-	announcements batcher       // of these writes to the catalog's followers
-	settleAsked   *rate.Limiter // by compactions
-	crowded       chan struct{} // tells dropSettled that a group has little room
-	untidy        chan struct{} // tells tidy the same
+	spills        batcher[token.Mark]    // of writes to the floor
+	announcements batcher[token.Entries] // of these writes to the catalog's followers
+	settleAsked   *rate.Limiter          // by compactions
+	crowded       chan struct{}          // tells dropSettled that a group has little room
+	untidy        chan struct{}          // tells tidy the same
 	// settling is the revision of the floor that dropSettled has looked at last. Later records are not
 	// merged into earlier ones, so that old marks end even while new records arrive.
 	settling atomic.Uint64
@@ -112,8 +112,8 @@ func (s *Service) isLarge() bool { return len(s.cfg.Catalog.Topology().Nodes) > 
 func (s *Service) Compact(ctx context.Context, seen token.Deps, renews bool) (drop, add token.Deps) {
 	slow := s.slowNodes()
 	floor := s.cfg.Catalog.Floor() // before the survey, so that the receipts are older than any later loss
-	v := s.locate(ctx, seen.Without(store.CatalogGroup), locateWait)
-	wanted := renews || len(unsynced(s.cfg.Catalog.Topology(), seen).Encode()) > nearlyFull
+	v := s.locate(ctx, seen.Entries, locateWait)
+	wanted := renews || unsynced(s.cfg.Catalog.Topology(), seen.Entries).Size().Bytes > nearlyFull
 	if !wanted || !s.cfg.Catalog.Version().Allows(clusterversion.Receipts) {
 		maps.DeleteFunc(v.groups, func(_ store.GroupID, f *finding) bool { return f.durability != store.Fsync })
 	}
@@ -122,21 +122,23 @@ func (s *Service) Compact(ctx context.Context, seen token.Deps, renews bool) (dr
 	volatile := v.where((*finding).isHeld).Beyond(held) // never settles for a session
 	_, settled := s.deps.progress()
 	rest := held.Beyond(settled)
-	drop = v.deleted.Join(s.receiptsOfDeleted(seen))
-	if !floor.Needs(seen) {
-		drop = drop.Join(seen.Mark())
-		if rest.Size().Exceeds(token.Small) && len(slow) == 0 && s.settleAsked.AllowN(time.Now(), rest.Len()) {
+	drop.Receipts = maps.Clone(seen.Receipts)
+	maps.DeleteFunc(drop.Receipts, func(id, _ uint64) bool { return !s.isDeleted(store.GroupID{Keyspace: id}) })
+	if !floor.Needs(seen.Mark) {
+		drop.Mark = seen.Mark
+		if !rest.Size().IsSmall() && len(slow) == 0 && s.settleAsked.AllowN(time.Now(), rest.Size().Groups) {
 			limited, cancel := context.WithTimeout(ctx, compactSettleWait)
 			rest = rest.Beyond(s.findSettled(limited, rest, rest, 0))
 			cancel()
 		}
 	}
-	drop = drop.Join(held.Beyond(rest))
-	if rest = rest.Join(volatile); !rest.Size().Exceeds(token.Small) {
+	drop.Entries = v.deleted.Join(held.Beyond(rest))
+	if rest = rest.Join(volatile); rest.Size().IsSmall() {
 		return drop, add
 	}
 	spilled, mark, _ := s.spill(ctx, rest, spillWait) // the session keeps what could not be spilled
-	return drop.Join(spilled), mark.Join(receiptsFor(volatile.Within(spilled), floor))
+	drop.Entries = drop.Entries.Join(spilled)
+	return drop, token.Deps{Mark: mark, Receipts: receiptsFor(volatile.Within(spilled), floor)}
 }
 
 // Missing returns the groups for which this node reaches no replica that holds the entry in seen. The
@@ -148,17 +150,17 @@ func (s *Service) Missing(ctx context.Context, seen token.Deps) (missing []*kvpb
 	floor := s.cfg.Catalog.Floor()
 	var ofFloor *kvpb.MissingWrites
 	var asked sync.WaitGroup
-	if floor.Needs(seen) {
+	if floor.Needs(seen.Mark) {
 		asked.Go(func() { ofFloor = s.missingOfFloor(ctx, floor, seen) })
 	}
-	entries := seen.Without(store.CatalogGroup)
-	if !floor.Reached(seen) {
-		entries = entries.Join(seen.Mark())
+	entries := seen.Entries
+	if !floor.Reached(seen.Mark) {
+		entries = entries.Join(seen.Mark.Entries())
 	}
 	v := s.locate(ctx, entries, locateWait)
 	s.ask(ctx, v, nil, (*finding).isHeld)
 	asked.Wait()
-	for group := range entries.All() {
+	for group := range entries.Groups() {
 		f := v.groups[group]
 		if f == nil || f.isHeld() {
 			continue
@@ -175,7 +177,7 @@ func (s *Service) Missing(ctx context.Context, seen token.Deps) (missing []*kvpb
 	lost, receipts := s.lostByReceipts(seen, v, missing)
 	if ofFloor != nil {
 		held, _ := token.DepsOf(store.CatalogGroup, ofFloor.GetHeld()) // it was encoded just now
-		ofFloor.Held = held.Join(receipts).Of(store.CatalogGroup)
+		ofFloor.Held = token.Deps{Mark: held.Mark, Receipts: receipts}.Of(store.CatalogGroup)
 		missing = slices.Insert(missing, 0, ofFloor)
 	}
 	return append(missing, lost...)
@@ -184,15 +186,16 @@ func (s *Service) Missing(ctx context.Context, seen token.Deps) (missing []*kvpb
 // missingOfFloor returns nil if reachable replicas hold everything in the floor that the session waits for. Without
 // a receipt, it does not wait for lost writes. With one, the floor counts their loss now, if it can.
 func (s *Service) missingOfFloor(ctx context.Context, floor *catalog.Floor, seen token.Deps) *kvpb.MissingWrites {
-	v := s.locate(ctx, floor.Deps, locateWait)
+	v := s.locate(ctx, floor.Deps.Entries, locateWait)
 	s.ask(ctx, v, nil, (*finding).isHeld)
-	if len(seen.Receipts()) > 0 && s.reviseFloor(ctx, floor, v) {
+	if len(seen.Receipts) > 0 && s.reviseFloor(ctx, floor, v) {
 		s.cfg.Catalog.Sync(ctx)
 	}
-	now := s.cfg.Catalog.Floor().Deps
+	now := s.cfg.Catalog.Floor().Deps.Entries
 	var missing *kvpb.MissingWrites
 	for group, f := range v.groups {
-		skipped := seen.Receipt(group.Keyspace).Empty() || f.lacking.Within(now).Empty()
+		_, receipt := seen.Receipts[group.Keyspace]
+		skipped := !receipt || f.lacking.Within(now).Empty()
 		// Entries without fsync never settle. If no member answers, giving up the mark would not help with the group.
 		silent := f.durability != store.Fsync && len(f.answered) == 0
 		if f.isHeld() || f.isLost(group) && skipped || silent {
@@ -240,22 +243,24 @@ func (j *jobs) start(job func(context.Context)) bool {
 }
 
 // batcher serves concurrent requests with one call of do at a time, for the join of their dependencies.
-type batcher struct {
+type batcher[R any] struct {
 	jobs *jobs
-	do   func(context.Context, token.Deps) (token.Deps, error)
+	do   func(context.Context, token.Entries) (R, error)
+	// pause is the least time between two calls.
+	pause time.Duration
 
 	mu      sync.Mutex
 	busy    bool
-	wanted  []token.Deps
-	waiters []func(token.Deps, error)
+	wanted  []token.Entries
+	waiters []func(R, error)
 }
 
 // add adds d to the next call, and passes its result to done, which must not block.
-func (b *batcher) add(d token.Deps, done func(token.Deps, error)) {
+func (b *batcher[R]) add(d token.Entries, done func(R, error)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.busy && !b.jobs.start(b.serve) {
-		done(token.Deps{}, errStopping)
+		done(*new(R), errStopping)
 		return
 	}
 	b.busy = true
@@ -263,7 +268,7 @@ func (b *batcher) add(d token.Deps, done func(token.Deps, error)) {
 }
 
 // serve makes calls until nobody waits.
-func (b *batcher) serve(ctx context.Context) {
+func (b *batcher[R]) serve(ctx context.Context) {
 	for {
 		b.mu.Lock()
 		wanted, waiters := b.wanted, b.waiters
@@ -276,5 +281,6 @@ func (b *batcher) serve(ctx context.Context) {
 		for _, done := range waiters {
 			done(result, err)
 		}
+		time.Sleep(b.pause)
 	}
 }

@@ -16,18 +16,18 @@ import (
 func TestConcurrentRequestsShareOneCall(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		var asked []int // groups in each call
-		b := &batcher{jobs: new(jobs), do: func(_ context.Context, d token.Deps) (token.Deps, error) {
-			asked = append(asked, d.Len())
+		b := &batcher[token.Entries]{jobs: new(jobs), do: func(_ context.Context, d token.Entries) (token.Entries, error) {
+			asked = append(asked, d.Size().Groups)
 			time.Sleep(time.Second)
 			return d, nil
 		}}
 		results := make(chan error, 4)
 		add := func(keyspace uint64) {
-			d, err := token.DepsOf(store.GroupID{Keyspace: keyspace}, token.EncodeEntry([]token.Component{{ID: 1, N: 1}}))
+			d, err := token.EntriesOf(store.GroupID{Keyspace: keyspace}, token.EncodeEntry([]token.Component{{ID: 1, N: 1}}))
 			if err != nil {
 				t.Fatal(err)
 			}
-			b.add(d, func(_ token.Deps, err error) { results <- err })
+			b.add(d, func(_ token.Entries, err error) { results <- err })
 			time.Sleep(time.Millisecond)
 		}
 		if add(2); !errors.Is(<-results, errStopping) {

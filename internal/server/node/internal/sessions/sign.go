@@ -30,23 +30,22 @@ func (s *Service) createKey(ctx context.Context) error {
 }
 
 // Sign returns the signatures for the entry and the dependencies of a response to the session.
-func (s *Service) Sign(group store.GroupID, entry store.Entry, deps store.Deps, session token.Token) []byte {
+func (s *Service) Sign(group store.GroupID, entry store.Entry, others token.Entries, session token.Token) []byte {
 	key := s.cfg.Catalog.SigningKey()
 	if key == nil {
 		return nil
 	}
-	own, _ := token.DepsOf(group, entry) // both were encoded by this node
-	others, _ := token.DecodeDeps(deps)
+	own, _ := token.DepsOf(group, entry) // it was encoded by this node
 	now := s.cfg.Clock()
-	return key.Sign(key.Sign(nil, own, &session, now), others, &session, now)
+	return key.Sign(key.Sign(nil, own.Entries, &session, now), others, &session, now)
 }
 
 // signed returns the part of d that the signatures of the session prove. A node in a minority accepts none, because
 // its other sessions could not get these writes.
-func (s *Service) signed(d token.Deps, session *token.Token) token.Deps {
+func (s *Service) signed(d token.Entries, session *token.Token) token.Entries {
 	key := s.cfg.Catalog.SigningKey()
 	if d.Empty() || key == nil || s.cfg.Topology.Get().Leaders[store.CatalogGroup] == "" {
-		return token.Deps{}
+		return token.Entries{}
 	}
 	return key.Verify(d, session, s.cfg.Clock())
 }

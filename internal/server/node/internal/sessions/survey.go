@@ -26,14 +26,16 @@ const (
 	// locateWait is how long a request waits for the catalog's majority to confirm that unknown
 	// keyspaces do not exist.
 	locateWait = 250 * time.Millisecond
+	// sharedPause is the time between two shared questions to a node, in which the next writes gather.
+	sharedPause = 500 * time.Microsecond
 	// noKey sorts before every key.
 	noKey = "\x00"
 )
 
 // peerState is the state of this node's questions to another node.
 type peerState struct {
-	shared  batcher // of the questions of shared surveys; its result is all that is proved
-	vouches batcher // of the calls of askToVouch
+	shared  batcher[token.Entries] // of the questions of shared surveys; its result is all that is proved
+	vouches batcher[token.Entries] // of the calls of askToVouch
 	// silentSince is when the first of the questions was sent that it has not answered in time. It is nil if it has
 	// answered the last one.
 	silentSince atomic.Pointer[time.Time]
@@ -52,13 +54,19 @@ func (s *Service) peer(node string) *peerState {
 	p := s.peers[node]
 	if p == nil {
 		p = new(peerState)
-		p.shared.jobs, p.vouches.jobs = &s.jobs, &s.jobs
-		p.vouches.do = func(ctx context.Context, d token.Deps) (token.Deps, error) {
-			return token.Deps{}, s.askToVouch(ctx, node, d)
+		p.shared.jobs, p.shared.pause, p.vouches.jobs = &s.jobs, sharedPause, &s.jobs
+		p.vouches.do = func(ctx context.Context, d token.Entries) (token.Entries, error) {
+			return token.Entries{}, s.askToVouch(ctx, node, d)
 		}
-		p.shared.do = func(ctx context.Context, d token.Deps) (proved token.Deps, err error) {
+		var asked token.Entries
+		p.shared.do = func(ctx context.Context, d token.Entries) (proved token.Entries, err error) {
 			if proved, _ = s.deps.progress(); !d.Beyond(proved).Empty() { // an earlier answer often suffices
+				// The next writes probably depend on the groups of recent questions again, and one call covers them all.
+				if s.cfg.Catalog.Version().Allows(clusterversion.Holdings) {
+					d = d.Join(asked.Within(proved))
+				}
 				_, err = s.holdings(ctx, node, d)
+				asked = d
 				proved, _ = s.deps.progress()
 			}
 			return proved, err
@@ -70,7 +78,7 @@ func (s *Service) peer(node string) *peerState {
 
 // holdings compares the replicas of another node with d. It notes all that they hold as proved, which
 // usually includes what the next writes depend on.
-func (s *Service) holdings(ctx context.Context, node string, d token.Deps) (rpc.Holdings, error) {
+func (s *Service) holdings(ctx context.Context, node string, d token.Entries) (rpc.Holdings, error) {
 	ask := s.cfg.Pool.Holdings
 	if !s.cfg.Catalog.Version().Allows(clusterversion.Holdings) {
 		ask = s.readHoldings
@@ -103,9 +111,9 @@ func (s *Service) holdings(ctx context.Context, node string, d token.Deps) (rpc.
 
 // noteHeld notes all that the replicas of another node hold as proved.
 func (s *Service) noteHeld(held rpc.Holdings) {
-	all := make([]token.Deps, 0, len(held))
+	all := make([]token.Entries, 0, len(held))
 	for group, h := range held {
-		if current, err := token.DepsOf(group, h.Current); err == nil {
+		if current, err := token.EntriesOf(group, h.Current); err == nil {
 			all = append(all, current)
 		}
 	}
@@ -113,20 +121,20 @@ func (s *Service) noteHeld(held rpc.Holdings) {
 }
 
 // readHoldings is holdings for a cluster version without that call. It reads from each replica.
-func (s *Service) readHoldings(ctx context.Context, node string, d token.Deps) (rpc.Holdings, error) {
+func (s *Service) readHoldings(ctx context.Context, node string, d token.Entries) (rpc.Holdings, error) {
 	kv, err := s.cfg.Pool.KV(node)
 	if err != nil {
 		return nil, err
 	}
 	held := make(rpc.Holdings)
-	for group := range d.All() {
+	for group := range d.Groups() {
 		r, err := kv.Read(ctx, &kvpb.ReadRequest{
 			KeyspaceId: group.Keyspace, Shard: group.Shard, Key: noKey, To: noKey + noKey, Limit: 1, Level: store.Eventual.String(),
 		})
 		if err != nil {
 			return held, protocol.FromStatus(err)
 		}
-		if current, err := token.DepsOf(group, r.GetEntry()); err == nil && r.GetError() == nil {
+		if current, err := token.EntriesOf(group, r.GetEntry()); err == nil && r.GetError() == nil {
 			h := token.Holding{Current: r.GetEntry(), Lacks: d.Beyond(current).Of(group)}
 			if d.WithoutRestored(current).Of(group) == nil {
 				h.Lacks, h.Lost = d.Of(group), true
@@ -144,13 +152,13 @@ type nodeAnswer struct {
 }
 
 // question asks a node about d in the background, and sends the outcome to answers, which has room for it.
-func (s *Service) question(node string, d token.Deps, shared bool, answers chan<- nodeAnswer) {
+func (s *Service) question(node string, d token.Entries, shared bool, answers chan<- nodeAnswer) {
 	if shared {
-		s.peer(node).shared.add(d, func(proved token.Deps, err error) {
+		s.peer(node).shared.add(d, func(proved token.Entries, err error) {
 			held := make(rpc.Holdings)
 			if err == nil {
 				lacks := d.Beyond(proved)
-				for group := range d.All() {
+				for group := range d.Groups() {
 					held[group] = token.Holding{Lacks: lacks.Of(group)}
 				}
 			}
@@ -170,7 +178,7 @@ func (s *Service) question(node string, d token.Deps, shared bool, answers chan<
 // survey records how much of some entries the members of their groups hold.
 type survey struct {
 	groups  map[store.GroupID]*finding
-	deleted token.Deps // the entries of groups that do not exist
+	deleted token.Entries // the entries of groups that do not exist
 	// shared lets concurrent surveys share their calls. Such a survey shows only whether any member holds an
 	// entry, and neither which member does nor whether the entry is lost.
 	shared bool
@@ -179,16 +187,16 @@ type survey struct {
 // finding is the part of a survey about one group. If the node does not know the keyspace and cannot ask
 // the catalog's majority, it has no members.
 type finding struct {
-	seen       token.Deps // the entry that is looked for
+	seen       token.Entries // the entry that is looked for
 	mode       store.Mode
 	durability store.Durability
 	members    []string
 
-	answered []string   // members whose replica serves
-	holders  []string   // those of them that hold all of seen
-	held     token.Deps // the join of what they hold
-	lacking  token.Deps // the part of seen that none of them holds
-	lost     bool       // one of them knows that no replica will ever hold seen
+	answered []string      // members whose replica serves
+	holders  []string      // those of them that hold all of seen
+	held     token.Entries // the join of what they hold
+	lacking  token.Entries // the part of seen that none of them holds
+	lost     bool          // one of them knows that no replica will ever hold seen
 }
 
 func (f *finding) isHeld() bool { return len(f.holders) > 0 }
@@ -198,8 +206,8 @@ func (f *finding) isDecided() bool { return f.isHeld() || f.lost }
 
 // note adds the answer of a member.
 func (f *finding) note(group store.GroupID, node string, h token.Holding) {
-	current, err := token.DepsOf(group, h.Current)
-	lacks, invalid := token.DepsOf(group, h.Lacks)
+	current, err := token.EntriesOf(group, h.Current)
+	lacks, invalid := token.EntriesOf(group, h.Lacks)
 	if err != nil || invalid != nil {
 		return
 	}
@@ -226,8 +234,8 @@ func (f *finding) isLost(group store.GroupID) bool {
 }
 
 // where returns the entries of the groups for which keep returns true.
-func (v *survey) where(keep func(*finding) bool) token.Deps {
-	var all []token.Deps
+func (v *survey) where(keep func(*finding) bool) token.Entries {
+	var all []token.Entries
 	for _, f := range v.groups {
 		if keep(f) {
 			all = append(all, f.seen)
@@ -238,12 +246,12 @@ func (v *survey) where(keep func(*finding) bool) token.Deps {
 
 // locate begins a survey with the members of each group. It asks the catalog's majority at most once,
 // for no longer than wait.
-func (s *Service) locate(ctx context.Context, seen token.Deps, wait time.Duration) *survey {
+func (s *Service) locate(ctx context.Context, seen token.Entries, wait time.Duration) *survey {
 	v := &survey{groups: make(map[store.GroupID]*finding)}
-	var deleted []token.Deps
+	var deleted []token.Entries
 	asked, current := false, false
-	for group, entry := range seen.All() {
-		one, _ := token.DepsOf(group, entry) // it was encoded just now
+	for group := range seen.Groups() {
+		one := seen.Only(group)
 		knew := s.deps.knows(group.Keyspace) // before the look at what there is now
 		k, ok := s.cfg.Catalog.Topology().KeyspaceByID(group.Keyspace)
 		if group.Keyspace == store.CatalogKeyspace {
@@ -302,8 +310,8 @@ func (s *Service) ask(ctx context.Context, v *survey, skip []string, enough func
 }
 
 // askOwnReplicas adds this node's replicas to a survey, and returns the questions for each other node.
-func (s *Service) askOwnReplicas(v *survey, enough func(*finding) bool) map[string][]token.Deps {
-	self, wanted := s.cfg.Node, make(map[string][]token.Deps)
+func (s *Service) askOwnReplicas(v *survey, enough func(*finding) bool) map[string][]token.Entries {
+	self, wanted := s.cfg.Node, make(map[string][]token.Entries)
 	for group, f := range v.groups {
 		if r, ok := s.cfg.Replicas.Find(group); ok && slices.Contains(f.members, self) {
 			if h, serves := r.Holding(f.seen.Of(group)); serves {

@@ -26,46 +26,27 @@ func (s *Service) Vouch(groups []store.GroupID) rpc.Evidence {
 		set[group] = true
 	}
 	wanted := func(group store.GroupID) bool { return set[group] }
-	recorded := []token.Deps{s.newestFloor().Deps.Select(wanted)}
+	recorded := []token.Entries{s.newestFloor().Deps.Entries.Select(wanted)}
 	for _, r := range s.cfg.Replicas.All() {
-		recorded = append(recorded, r.Deps().Select(wanted))
+		recorded = append(recorded, r.Deps().Entries.Select(wanted))
 	}
 	_, settled := s.deps.progress()
-	return rpc.Evidence{Recorded: token.JoinAll(recorded), Settled: settled.Select(wanted)}
-}
-
-// proveLocally proves the components of d that this node holds or has recorded. It also proves the current state of
-// its replicas of these groups, which shows whether a group was restored.
-func (s *Service) proveLocally(d token.Deps) {
-	proved := []token.Deps{s.Vouch(slices.Collect(d.Groups())).Recorded}
-	for group, entry := range d.All() {
-		r, ok := s.cfg.Replicas.Find(group)
-		if !ok {
-			continue
-		}
-		if h, serves := r.Holding(entry); serves {
-			asked, _ := token.DepsOf(group, entry) // all three were encoded by this node
-			lacks, _ := token.DepsOf(group, h.Lacks)
-			current, _ := token.DepsOf(group, h.Current)
-			proved = append(proved, asked.Beyond(lacks), current)
-		}
-	}
-	s.deps.prove(token.JoinAll(proved))
+	return rpc.Evidence{Recorded: token.Deps{Entries: token.JoinAll(recorded)}, Settled: token.Deps{Entries: settled.Select(wanted)}}
 }
 
 // askPeersToVouch asks all other nodes for evidence in the background. Concurrent writes share the calls.
-func (s *Service) askPeersToVouch(d token.Deps) {
+func (s *Service) askPeersToVouch(d token.Entries) {
 	if !s.cfg.Catalog.Version().Allows(clusterversion.Holdings) {
 		return
 	}
 	for _, node := range s.otherNodes() {
-		s.peer(node).vouches.add(d, func(token.Deps, error) {})
+		s.peer(node).vouches.add(d, func(token.Entries, error) {})
 	}
 }
 
 // askToVouch asks a node about the groups in which d is still unproved, and remembers its evidence. The question names
 // no entries: d is the join of several sessions, in which a forged entry would hide the real ones.
-func (s *Service) askToVouch(ctx context.Context, node string, d token.Deps) error {
+func (s *Service) askToVouch(ctx context.Context, node string, d token.Entries) error {
 	ctx, cancel := context.WithTimeout(ctx, s.peer(node).patience())
 	defer cancel()
 	groups := slices.Collect(s.deps.unproved(d).Groups())
@@ -74,7 +55,7 @@ func (s *Service) askToVouch(ctx context.Context, node string, d token.Deps) err
 	}
 	held, e, err := s.cfg.Pool.Vouch(ctx, node, groups)
 	s.noteHeld(held)
-	s.deps.addEvidence(e.Recorded, e.Settled)
+	s.deps.addEvidence(e.Recorded.Entries, e.Settled.Entries)
 	return err
 }
 

@@ -11,7 +11,7 @@ import (
 func TestPartsHoldAnyNumberOfGroups(t *testing.T) {
 	var all []Deps
 	for keyspace := range uint64(3 * maxDepsGroups) {
-		all = append(all, Deps{[]dependency{{store.GroupID{Keyspace: keyspace}, Component{N: 5}}}})
+		all = append(all, unpack(Entries{[]dependency{{store.GroupID{Keyspace: keyspace}, Component{N: 5}}}}))
 	}
 	b := JoinAll(all).EncodeParts()
 	if d, err := DecodeParts(b); err != nil || d.Len() != len(all) || !bytes.Equal(d.EncodeParts(), b) {
@@ -21,7 +21,7 @@ func TestPartsHoldAnyNumberOfGroups(t *testing.T) {
 		t.Errorf("a truncated list: %v", err)
 	}
 	longKey := store.CheckKey(string(make([]byte, store.MaxKey+1)))
-	if err := JoinAll(all).Check(); !errors.Is(err, store.TooManyDeps) || errors.Is(longKey, store.TooManyDeps) {
+	if err := JoinAll(all).CheckLimits(false); !errors.Is(err, store.TooManyDeps) || errors.Is(longKey, store.TooManyDeps) {
 		t.Errorf("TooManyDeps does not tell %v from other errors", err)
 	}
 }
