@@ -169,7 +169,7 @@ func (s *Session) fold(t shard.Topology, a answer, into func(*token.Token, store
 	if s.tok.Cluster == "" {
 		s.tok.Cluster, s.tok.Epoch = t.Cluster, t.Epoch
 	}
-	if a.resumable {
+	if others.Entries = others.Entries.Beyond(s.compaction.dropped); a.resumable {
 		s.tok.LearnUnread(a.group, others)
 	} else {
 		s.tok.Learn(a.group, others)
@@ -207,7 +207,7 @@ func (s *Session) merge(encoded, sent []byte) error {
 	if err := t.Check(s.tok.Cluster, s.tok.Epoch); err != nil {
 		return err
 	}
-	s.tok = t
+	s.tok, s.compaction.dropped = t, token.Entries{}
 	return nil
 }
 
@@ -300,6 +300,7 @@ func (s *Session) Join(tok string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.imports.Add(1)
+	s.compaction.dropped = token.Entries{} // the other process may have given up the mark
 	return s.tok.Merge(t)
 }
 

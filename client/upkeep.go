@@ -34,6 +34,8 @@ type compaction struct {
 	running chan struct{} // closed when the request in progress has ended; nil if there is none
 	ended   time.Time     // of the last one
 	left    int           // bytes after it
+	// dropped has the entries that it removed. Responses still name them until their nodes know of that.
+	dropped token.Entries
 }
 
 // compactIfDue shortens a large session after a call. It keeps the entries of one keyspace, unless that is
@@ -122,7 +124,7 @@ func (c *Client) compact(ctx context.Context, s *Session, keep uint64) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		close(s.compaction.running)
-		s.compaction = compaction{ended: time.Now(), left: s.tok.Size().Bytes}
+		s.compaction = compaction{ended: time.Now(), left: s.tok.Size().Bytes, dropped: s.compaction.dropped}
 	}()
 	tok := s.snapshot()
 	seen := tok.All()
@@ -139,6 +141,7 @@ func (c *Client) compact(ctx context.Context, s *Session, keep uint64) error {
 			return err
 		}
 		s.mu.Lock()
+		s.compaction.dropped = drop.Entries
 		if s.tok.Replace(drop, add); mutant.ForgetGiveUp {
 			s.tok.ForgetGivenUp(tok.GivenUp())
 		}
@@ -203,6 +206,7 @@ func (c *Client) GiveUp(ctx context.Context, s *Session) ([]Missing, error) {
 func (s *Session) giveUp(checked token.Token, m missingWrites) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.compaction.dropped = token.Entries{} // the session may lose the mark that stands for them
 	return s.tok.GiveUp(m.Group, checked, m.held)
 }
 

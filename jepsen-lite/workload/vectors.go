@@ -2,7 +2,6 @@ package workload
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -38,11 +37,9 @@ func givenUp(before, after string, missing []client.Missing) (list []history.Giv
 		return nil
 	}
 	dropped := was.All().Beyond(is.All())
-	for i, m := range missing {
-		if slices.ContainsFunc(missing[:i], func(earlier client.Missing) bool { return earlier.Group == m.Group }) {
-			continue
-		}
+	for _, m := range missing {
 		components, _ := token.DecodeEntry(dropped.Of(m.Group)) // it was encoded just now
+		dropped = dropped.Without(m.Group)                      // the catalog may be listed twice
 		for _, c := range components {
 			list = append(list, history.GivenUp{
 				Group: m.Group.String(), Writer: fmt.Sprintf("%016x", c.ID), UpTo: c.N, Lost: m.Lost && len(m.Nodes) == 0,

@@ -288,26 +288,27 @@ func (s *Service) tidy(ctx context.Context) error {
 	}
 }
 
-// relieveCrowded spills the dependencies of all Large groups that this node can write to, with one write to the floor.
-// Other groups that have a mark only drop what is in the floor already. It ignores errors, because the next round tries again.
+// relieveCrowded drops what is settled or in the floor from the groups that this node can write to, if they are crowded or
+// have a mark. For those that would stay crowded, it makes one write to the floor. After an error the next round tries again.
 func (s *Service) relieveCrowded(ctx context.Context) {
 	crowded := make(map[store.GroupID]replicas.Replica)
 	var all []token.Entries
+	_, settled := s.deps.progress()
 	for id, r := range s.cfg.Replicas.All() {
 		d := r.Deps()
 		large := s.isCrowded(d.Entries)
 		stale := !d.Mark.Empty() && !d.Entries.Within(s.floors.stable.Load().Deps.Entries).Size().IsSmall()
 		if _, ap := r.(replicas.AP); (large || stale) && (ap || r.Status().Role == "leader") {
-			if crowded[id] = r; large {
-				all = append(all, d.Entries)
+			crowded[id] = r
+			if rest := d.Entries.Beyond(settled).Beyond(s.cfg.Catalog.Floor().Deps.Entries); s.isCrowded(rest) {
+				all = append(all, rest)
 			}
 		}
 	}
 	if len(crowded) == 0 {
 		return
 	}
-	_, settled := s.deps.progress()
-	spilled, mark, _ := s.spill(ctx, token.JoinAll(all).Beyond(settled), floorWait)
+	spilled, mark, _ := s.spill(ctx, token.JoinAll(all), floorWait)
 	ctx, cancel := context.WithTimeout(ctx, floorWait)
 	defer cancel()
 	inParallel(ctx, slices.Collect(maps.Keys(crowded)), func(id store.GroupID) {
