@@ -461,3 +461,23 @@ func checkOneHolder(t *testing.T, s *site, way string) {
 	s.must(nil, s.jobs().Lease("{a}", held.Lease).Revoke(s.ctx()))
 	s.must(s.jobs().TryLock(s.ctx(), "a", time.Hour))
 }
+
+// The node asks the catalog about the old keyspace, although the user may not read the catalog.
+func TestUserAtANodeLearnsThatTheKeyspaceWasDeleted(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s := securedSite(t)
+		s.user("worker")
+		token, err := s.admin().AddToken(s.ctx(), &kvpb.AddTokenRequest{User: "worker"})
+		s.must(nil, err)
+		time.Sleep(time.Second)
+		c, err := s.ClientAs(s.ctx(), "n1", token.GetSecret())
+		s.must(nil, err)
+		defer c.Close()
+		s.must(c.Keyspace("jobs").Get(s.ctx(), "a/k"))
+		s.delete()
+		time.Sleep(time.Second)
+		if _, err := c.Keyspace("jobs").Get(s.ctx(), "a/k"); !errors.Is(err, store.NoSuchKeyspace) {
+			t.Errorf("got %v, want NoSuchKeyspace", err)
+		}
+	})
+}

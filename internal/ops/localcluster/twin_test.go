@@ -158,6 +158,7 @@ func (w *twin) call(k *client.Keyspace, redis func(string) string, all bool) {
 	command := func(text string) {
 		reply := []byte(redis(text))
 		if reply[0] == '-' { // the message names a node and a group
+			w.t.Logf("%s: %s", text, reply)
 			reply, _, _ = bytes.Cut(reply, []byte(" "))
 		}
 		w.note(text, nil, string(reply))
@@ -246,5 +247,5 @@ func (w *twin) restartAll() {
 func (w *twin) replaceByBackup() {
 	w.must(w.client().SaveBackup(w.ctx(), &w.backup, client.BackupConfig{}))
 	w.restoreBackup(0)
-	time.Sleep(13 * time.Second) // until each node's client knows the new keyspace
+	time.Sleep(13 * time.Second) // until all nodes serve the new keyspace
 }

@@ -231,7 +231,7 @@ type majority struct {
 }
 
 func (m majority) Get(ctx context.Context, key string) ([]byte, uint64, error) {
-	item, err := m.keyspace.Get(ctx, key, client.At(store.Strong))
+	item, err := m.keyspace.Get(protocol.WithoutUser(ctx), key, client.At(store.Strong)) // the call of any user may need it
 	if err != nil || !item.Found {
 		return nil, 0, err
 	}
