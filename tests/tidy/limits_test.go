@@ -28,7 +28,7 @@ var statedLimits = map[string][]struct{ text, dir, names string }{
 	},
 	"docs/concepts.md": {
 		{"split into up to # **groups**", catalogDir, "maxGroups"},
-		{"a session has used more than # groups", tokenDir, "largeGroups"},
+		{"(# in the default session)", tokenDir, "Large"},
 		{"Members and fields are UTF-8 with at most #.", "store", "MaxField"},
 		{"| `lww` | # concurrent values", apStateDir, "maxSiblings"},
 		{"| `siblings` | # concurrent values, # in total", apStateDir, "maxSiblings maxSiblingBytes"},
