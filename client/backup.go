@@ -40,11 +40,11 @@ type BackupConfig struct {
 	Progress func(BackupProgress)
 }
 
-// BackupProgress says how far a save or a restore is.
+// BackupProgress reports the progress of a save or a restore.
 type BackupProgress struct {
 	Keyspace     string // in progress
 	Done, Groups int    // groups of all keyspaces
-	Bytes        int64  // that have moved, before compression
+	Bytes        int64  // transferred so far, before compression
 }
 
 // Backup describes a backup of a cluster.
@@ -62,21 +62,21 @@ type Backup struct {
 type SavedKeyspace struct {
 	KeyspaceConfig
 	Keys, Leases uint64
-	// Lacks names the nodes that did not answer while an ap keyspace was saved. Writes that only they
-	// held are not in the backup.
+	// Lacks names the nodes that did not respond while an ap keyspace was saved. Writes that only they held are not in
+	// the backup.
 	Lacks []string
 }
 
-// SaveBackup writes the keyspaces with their data, the users and their rights to out, while the cluster
-// is in use. It needs the rights read and admin on the whole cluster.
+// SaveBackup writes the keyspaces with their data, the users and their permissions to out, while the cluster is in use.
+// It needs read and admin permission on the whole cluster.
 //
 // Each group is saved in one state, which has every write that was acknowledged before the call, with the
 // exception of SavedKeyspace.Lacks. Different groups are saved at different times. A keyspace that is
 // deleted during the call may be left out.
 //
-// If a node fails, another member sends the group again. The call ends with Unavailable if no member has
-// served a group for a minute, and with Denied if out cannot be written. After an error out holds a
-// beginning that VerifyBackup refuses.
+// If a node fails, another member sends the group again. The call fails with Unavailable if no member has served a
+// group for a minute, and with Denied if out cannot be written. After an error out holds a partial file, which
+// VerifyBackup rejects.
 func (c *Client) SaveBackup(ctx context.Context, out io.Writer, cfg BackupConfig) (Backup, error) {
 	if cfg.Rate > 0 && cfg.Rate < minBackupRate {
 		return Backup{}, invalid(fmt.Sprintf("the rate is %d bytes per second; the minimum is %d", cfg.Rate, minBackupRate), "")
@@ -107,9 +107,8 @@ func (c *Client) RecordBackup(ctx context.Context, b Backup) error {
 	return c.forCaller(ctx, nodes.catalog(ctx, kvpb.Backup_RecordBackup_FullMethodName, r, new(kvpb.RecordBackupResponse)))
 }
 
-// VerifyBackup reads a backup to its end, checks every checksum and row, and describes it. It needs no
-// cluster. It returns Corrupt if something is damaged or missing, Invalid if in is no backup, and Denied
-// if in cannot be read.
+// VerifyBackup reads a backup to its end, checks every checksum and row, and describes it. It needs no cluster. It
+// returns Corrupt if something is damaged or missing, Invalid if in is not a backup, and Denied if in cannot be read.
 func VerifyBackup(in io.Reader) (Backup, error) {
 	_, b, err := verifyBackup(in)
 	return b, err

@@ -67,9 +67,10 @@ func (cfg RestoreConfig) checkAs() error {
 // RestoredBackup is the result of RestoreBackup.
 type RestoredBackup struct {
 	Backup       Backup
-	Keyspaces    []RestoredKeyspace // those that are complete
+	Keyspaces    []RestoredKeyspace // the keyspaces that were restored completely
 	Users, Roles int                // in the backup, if they were restored
-	// UsersSuperseded is set if they were asked for and left out, because the cluster has a later state of them.
+	// UsersSuperseded is set if the users and roles were requested but skipped, because the cluster has a later state
+	// of them.
 	UsersSuperseded bool
 }
 
@@ -80,20 +81,20 @@ type RestoredKeyspace struct {
 	Groups, Replicas uint32 // in this cluster; zero with Earlier
 	LeaderZone       string // as saved; "" if this cluster lacks the zone or cluster version 5, and with Earlier
 	Quota            uint64 // as saved; 0 below cluster version 5, and with Earlier
-	Earlier          bool   // an earlier restore of the backup has completed it, and this one has not changed it
-	Clamped          uint64 // counters beyond 64 bits, which got the nearest value within
+	Earlier          bool   // an earlier restore completed it, so this one skipped it
+	Clamped          uint64 // number of counters that were clamped to 64 bits
 }
 
-// RestoreBackup creates the keyspaces of a backup with their data, and then adds its users and roles. It
-// needs the right admin on the whole cluster. It verifies all of in before it changes anything.
+// RestoreBackup creates the keyspaces of a backup with their data, and then adds its users and roles. It needs admin
+// permission on the whole cluster. It verifies all of in before it changes anything.
 //
-// It replaces nothing. If the cluster has a keyspace of a saved name, or a different user or role, the error
-// is AlreadyExists and nothing was changed. The caller's own user is the exception: it keeps its rights and
-// gains the saved ones. In a cluster without users the caller becomes an administrator.
+// It replaces nothing. If the cluster has a keyspace of a saved name, or a different user or role, the error is
+// AlreadyExists and nothing was changed. The caller's own user is the exception: it keeps its permissions and gains the
+// saved ones. In a cluster without users the caller becomes an administrator.
 //
-// A keyspace that was deleted from this cluster gets back the grants that it had then, also with SkipUsers.
-// The cluster of the backup keeps its users and roles as they are, if it has a saved user besides the caller.
-// A restore does not change Redis database 0. A new cluster gets the saved one.
+// A keyspace that was deleted from this cluster gets back the grants that it had then, even with SkipUsers. The cluster
+// of the backup keeps its users and roles as they are, if it has a saved user besides the caller. A restore does not
+// change Redis database 0. A new cluster gets the saved one.
 //
 // Each keyspace is filled under another name, and appears whole or not at all. After an error the result
 // lists those that are complete. The call may then be repeated, and skips them.
@@ -424,16 +425,16 @@ type RecoverConfig struct {
 	Progress func(BackupProgress)
 }
 
-// RecoverGroups starts groups again that have lost all replicas, and leaves the other groups of the keyspace as
-// they are. The writes of these groups are lost, except for those in the backup, even if a former member returns.
-// It needs the right admin, and returns the description of the backup, if there is one.
+// RecoverGroups recreates groups that have lost all replicas, and leaves the other groups of the keyspace as they are.
+// The writes of these groups are lost, except for those in the backup, even if a former member returns. It needs admin
+// permission, and returns the description of the backup, if there is one.
 //
-// The caller must make sure that the members of the groups do not run. A member that runs and is only cut off
-// keeps serving the clients that reach it, and their writes are lost too.
+// The caller must make sure that the members of the groups do not run. A member that runs and is only partitioned keeps
+// serving the clients that reach it, and their writes are lost too.
 //
-// It verifies the whole backup first. If a node that answers has the data of one of the groups, the error is
-// Invalid and nothing was changed. A group serves only once it has all of its saved data. After another error,
-// the groups that do not serve yet still count as lost. After Unknown their writes may have been given up.
+// It verifies the whole backup first. If a node that responds has the data of one of the groups, the error is Invalid
+// and nothing was changed. A group serves only once it has all of its saved data. After another error, the groups that
+// do not serve yet still count as lost. After Unknown their writes may have been discarded.
 func (c *Client) RecoverGroups(ctx context.Context, cfg RecoverConfig) (Backup, error) {
 	nodes, err := c.newBackupNodes(ctx, "recover")
 	if err != nil {

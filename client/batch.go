@@ -36,14 +36,12 @@ type Done struct {
 	Err error
 }
 
-// GetMulti reads several keys at the same time, and returns the results in the order of the keys.
-// Each is a Get with its own result: during a partition some groups answer and others do not. The
-// values need not have existed together; on cp a Txn with GetStep reads keys of one group at one
-// revision.
+// GetMulti reads several keys at the same time, and returns the results in the order of the keys. Each is a Get with
+// its own result: during a partition some groups respond and others do not. The values need not have existed together;
+// on cp a Txn with GetStep reads keys of one group at one revision.
 //
-// GetMulti returns an error only if it has sent nothing: a key is Invalid, there are more than
-// MaxBatch, or the keyspace does not exist. After values of MaxBatchBytes, the remaining keys are
-// TooLarge. All reads together have the time of one call.
+// GetMulti returns an error only if it has sent nothing: a key is Invalid, there are more than MaxBatch, or the
+// keyspace does not exist. After values of MaxBatchBytes, the remaining keys are TooLarge. All reads share one timeout.
 func (k *Keyspace) GetMulti(ctx context.Context, keys []string, opts ...Option) (_ []Got, err error) {
 	ctx, traced := k.begin(ctx, "multi-get")
 	defer func() { tracing.End(traced, err) }()
@@ -91,10 +89,9 @@ func (k *Keyspace) GetMulti(ctx context.Context, keys []string, opts ...Option) 
 //		{Op: store.Delete, Key: "u2"},
 //	})
 //
-// The writes have no order, so two of them may not have the same key, unless they change different
-// members or fields. Batch returns an error only if it has sent nothing: a command is Invalid or
-// has no single key (a transaction, a lease), there are more than MaxBatch or MaxBatchBytes, or the
-// keyspace does not exist. All writes together have the time of one call.
+// The writes have no order, so two of them may not have the same key, unless they change different members or fields.
+// Batch returns an error only if it has sent nothing: a command is Invalid or has no single key (a transaction, a
+// lease), there are more than MaxBatch or MaxBatchBytes, or the keyspace does not exist. All writes share one timeout.
 func (k *Keyspace) Batch(ctx context.Context, commands []store.Command, opts ...Option) (_ []Done, err error) {
 	ctx, traced := k.begin(ctx, "batch")
 	defer func() { tracing.End(traced, err) }()

@@ -22,7 +22,7 @@ type KeyspaceConfig struct {
 	Name       string
 	Mode       store.Mode
 	Groups     uint32           // 1 if zero; kvctl keyspace alter changes it, and the mode
-	Replicas   uint32           // of each group; as many as there are nodes, 5 at most, if zero
+	Replicas   uint32           // replicas of each group; one per node, up to 5, if zero
 	Policy     store.Policy     // ap: LWW if zero
 	W          store.W          // ap: WLocal if zero
 	Durability store.Durability // ap: Fsync if zero
@@ -125,9 +125,8 @@ func (c *Client) Keyspaces(ctx context.Context) ([]KeyspaceConfig, error) {
 	return out, nil
 }
 
-// AlterKeyspace changes how many replicas each group of a keyspace has, and waits until they have
-// the data. Without a deadline it takes a minute at most. If the error is Unknown, the change may
-// still go on.
+// AlterKeyspace changes how many replicas each group of a keyspace has, and waits until they have the data. Without a
+// deadline it takes a minute at most. If the error is Unknown, the change may still continue.
 func (c *Client) AlterKeyspace(ctx context.Context, name string, replicas uint32) error {
 	ctx, cancel := limited(ctx, 0, keyspaceTimeout)
 	defer cancel()

@@ -1,32 +1,3 @@
-// Package client is the Go client of a dialkv cluster.
-//
-//	c, err := client.Open(ctx, client.Config{Seeds: []string{"127.0.0.1:7400"}})
-//	carts := c.Keyspace("carts")
-//	sess := c.NewSession()
-//	_, err = carts.Put(ctx, "u42", value, client.In(sess))
-//	item, err := carts.Get(ctx, "u42", client.In(sess), client.At(client.Causal))
-//
-// Seeds are the addresses of some nodes; "kvctl cluster seeds" prints those of a local cluster. The
-// client learns from them where each group is and who leads it. A session makes what it has read or
-// written visible to its later calls, at any replica.
-//
-// Besides single keys there are transactions ([Keyspace.Txn]), ranges ([Keyspace.Scan]), changes
-// ([Keyspace.Watch]) and leases ([Keyspace.Grant]). Locks and elections ([Keyspace.Lock],
-// [Keyspace.Campaign]) use only the exported API.
-//
-// The client repeats a call where that is safe. The outcome of a call covers all its attempts
-// ([store.OutcomeOf]): once an attempt may have arrived, the call is ok only if that request was
-// answered, and otherwise Unknown. A write to a cp keyspace has a number that the group remembers,
-// so it may be repeated at any node. On ap keyspaces only the node that accepted the write
-// recognizes a repetition, so the client repeats it only there.
-//
-// A call that ends because its context was canceled, or because the client was closed, returns an
-// error that is not retryable and that matches [context.Canceled] or [ErrClosed]. Its code is
-// [store.Canceled], unless it is a write that may have been applied. The error of a call that runs out
-// of time keeps its code, and also matches [context.DeadlineExceeded].
-//
-// A client belongs to the cluster that it has first reached. If that is rebuilt at the same addresses,
-// the client ends as by Close, but its errors have the code [store.ClusterReplaced]. Open a new one.
 package client
 
 import (
@@ -68,8 +39,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// The levels of a read, which package store describes. Bounded is an option, because it has a
-// bound.
+// The consistency levels of a read, which package store describes. Bounded is an option, because it has a bound.
 const (
 	Eventual       = store.Eventual
 	Monotonic      = store.Monotonic
@@ -81,11 +51,11 @@ const (
 
 // Config configures a client. Only Seeds is required.
 type Config struct {
-	// Seeds are the addresses at which some nodes listen, as HOST:PORT. One that answers is enough.
-	// An element may hold several, separated by commas. With Dial, seeds are passed to it unchanged.
+	// Seeds are the addresses at which some nodes listen, as HOST:PORT. One that responds is enough. An element may
+	// hold several, separated by commas. With Dial, seeds are passed to it unchanged.
 	Seeds []string
-	// Cluster is the ID of the expected cluster, as returned by Topology. Nodes of other clusters
-	// are not used. If it is empty, the first seed that answers decides.
+	// Cluster is the ID of the expected cluster, as returned by Topology. Nodes of other clusters are not used. If it
+	// is empty, the first seed that responds decides.
 	Cluster string
 	// Certs is a directory with the certificates by which the client and the nodes identify
 	// themselves: ca.crt, tls.crt and tls.key, as kvctl cert client writes them. They are read again
@@ -102,21 +72,20 @@ type Config struct {
 	// At names a node to which all calls are sent. That node's own client routes them, so a call
 	// reaches only what the node can reach.
 	At string
-	// Near names the node to prefer among those that serve a call equally well. Without it the
-	// client begins with the node that answered first, and then chooses one of the nearest at
-	// random.
+	// Near names the node to prefer among those that serve a call equally well. Without it the client begins with the
+	// node that responded first, and then chooses one of the nearest at random.
 	Near string
 	// Zone is the zone of the client, as in kvnode --zone. Nodes of the zone are preferred.
 	Zone string
 	// Timeout is the deadline of a call whose context has none. If it is zero, a call has 2 s, and
 	// more for as long as its data is moving over a slow link or to a slow disk.
 	Timeout time.Duration
-	// Attempts is the maximum number of attempts of a call; 4 if zero. Attempts at nodes that
-	// cannot be reached or do not lead do not count; the deadline ends them.
+	// Attempts is the maximum number of attempts of a call; 4 if zero. Attempts at nodes that cannot be reached or do
+	// not lead do not count; the deadline limits them.
 	Attempts int
 	// Resilience configures retries, circuit breakers and the like.
 	Resilience Resilience
-	// Observe has functions that are called when the client does any of that.
+	// Observe has callbacks for calls, retries and other events.
 	Observe Observer
 	// SampleStaleness is the share of the gets below the level Strong, from 0 to 1, for which the client finds out
 	// whether they were stale, and tells Observe.Staleness. A sample costs a request to each replica of the key, in
@@ -305,9 +274,9 @@ func (c Config) secure() (func() *tls.Config, error) {
 	return nil, nil
 }
 
-// Close closes all connections and ends the client's goroutines. Calls in progress, later calls and
-// watches return an error that matches ErrClosed; a write in progress may have been applied. Locks and
-// leaderships are reported as lost at once. Others can take them when their leases end.
+// Close closes all connections and stops the client's goroutines. Calls in progress, later calls and watches return an
+// error that matches ErrClosed; a write in progress may have been applied. Locks and leaderships are reported as lost
+// at once. Others can take them when their leases expire.
 func (c *Client) Close() error {
 	c.close.Do(func() {
 		c.tasks.Close()

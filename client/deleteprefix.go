@@ -32,13 +32,13 @@ type PrefixResult struct {
 // during the call may stay or be deleted. It takes In, WithW, Fenced, OnProgress and WithTimeout, which
 // limits each command, page and batch. Without it and without a deadline, a cp command has at least 30 s.
 //
-// On cp one command deletes the keys of a group at one revision. It needs the right to write to the
-// whole prefix. A group needs further commands if it has more than a million of the keys, or fewer with
-// leases or large values. If a command deletes more than 4096 keys, or more than 1 MiB of them, watches
-// that overlap the prefix get no events for it, and end with Compacted.
+// On cp one command deletes the keys of a group at one revision. It needs permission to write to the whole prefix. A
+// group needs further commands if it has more than a million of the keys, or fewer with leases or large values. If a
+// command deletes more than 4096 keys, or more than 1 MiB of them, watches that overlap the prefix get no events for
+// it, and fail with Compacted.
 //
-// On ap, and on cp at cluster version 1, it scans the keys and deletes them one
-// by one, in batches. That also needs the right to read.
+// On ap, and on cp at cluster version 1, it scans the keys and deletes them one by one, in batches. That also needs
+// permission to read.
 //
 // It stops at the first error. If some keys may have been deleted by then, the error is one that
 // MaybeApplied. Call it again to delete the rest.

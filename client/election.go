@@ -45,7 +45,7 @@ func (l *Leadership) Lost() <-chan struct{} { return l.seat.life.Done() }
 // Resign lets the next candidate lead. It returns NotFound if the leadership was lost before.
 func (l *Leadership) Resign(ctx context.Context) error { return l.seat.release(ctx) }
 
-// Leader returns the current leader by a strong read. It may have changed when the answer arrives.
+// Leader returns the current leader by a strong read. It may have changed when the response arrives.
 func (k *Keyspace) Leader(ctx context.Context, name string, opts ...Option) (Leader, error) {
 	ctx, cancel, q, err := k.queue(ctx, "election", name, opts)
 	if err != nil {
@@ -59,9 +59,9 @@ func (k *Keyspace) Leader(ctx context.Context, name string, opts ...Option) (Lea
 	return candidates.leader(), nil
 }
 
-// Observe yields the current leader, and then each change, including that nobody leads. Leaders of a
-// moment are yielded, too, unless the group no longer has the changes. The sequence goes on until ctx
-// ends or the loop breaks; an error is its last element. WithTimeout limits the whole sequence.
+// Observe yields the current leader, and then each change, including that nobody leads. Short-lived leaders are
+// yielded, too, unless the group no longer has the changes. The sequence continues until ctx is done or the loop
+// breaks; an error is its last element. WithTimeout limits the whole sequence.
 //
 // Within half a minute after it has lost contact with the group, Observe yields a Leader with Unknown, and
 // no error. It keeps trying, and yields the leader when it has contact again, even if that has not changed.

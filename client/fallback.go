@@ -14,7 +14,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Step is one way to answer a Get: see Prefer.
+// Step is one way to serve a Get: see Prefer.
 type Step struct {
 	kind    FallbackKind
 	level   store.Level
@@ -32,20 +32,18 @@ type FallbackKind string
 const (
 	FallbackLevel    FallbackKind = "level"    // a node, at a weaker level
 	FallbackLast     FallbackKind = "last"     // the value seen last
-	FallbackStatic   FallbackKind = "static"   // a value that was written down
+	FallbackStatic   FallbackKind = "static"   // a fixed value
 	FallbackFunction FallbackKind = "function" // the caller's function
 )
 
 // maxSteps limits the steps of a list.
 const maxSteps = 8
 
-// Prefer makes a Get try the steps in order until one answers (Terry et al., "Consistency-Based
-// Service Level Agreements for Cloud Storage", SOSP 2013). The first step is a Try. A later step is
-// tried if the one before it failed in a way that may pass, or ran out of time. Definite errors
-// such as Invalid or NoSuchKeyspace are returned at once.
+// Prefer makes a Get try the steps in order until one succeeds (Terry et al., "Consistency-Based Service Level
+// Agreements for Cloud Storage", SOSP 2013). The first step is a Try. A later step is tried if the one before it failed
+// with a temporary error or timed out. Definite errors such as Invalid or NoSuchKeyspace are returned at once.
 //
-// Item.Degraded, Item.Fallback and Item.Proof describe an answer of a later step. Prefer replaces
-// At and Bounded.
+// Item.Degraded, Item.Fallback and Item.Proof describe a response of a later step. Prefer replaces At and Bounded.
 func Prefer(steps ...Step) Option {
 	return func(o *options) { o.prefer, o.hasLevel = append([]Step{}, steps...), true }
 }
@@ -60,9 +58,8 @@ func TryBounded(d, timeout time.Duration) Step {
 	return Step{kind: FallbackLevel, level: store.Bounded, bound: d, timeout: timeout}
 }
 
-// LastSeen returns the last answer that this client got to such a Get of the key, unless it is
-// older than age. Item.Age is its age. The answer may be from another session. A client keeps 1024
-// answers and 16 MiB.
+// LastSeen returns the last response that this client got to such a Get of the key, unless it is older than age.
+// Item.Age is its age. The response may be from another session. A client keeps 1024 responses and 16 MiB.
 func LastSeen(age time.Duration) Step { return Step{kind: FallbackLast, age: age} }
 
 // Static returns a fixed value. Each Get gets its own copy.

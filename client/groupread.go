@@ -91,9 +91,9 @@ func (r *groupRead) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// Hedge sends a read of one key again, to another replica, when it takes longer than most such
-// reads, and uses the first answer (Dean and Barroso, "The Tail at Scale", CACM 2013). The second
-// read has the same level, bound and session as the first. Writes are never hedged.
+// Hedge sends a read of one key again, to another replica, when it takes longer than most such reads, and uses the
+// first response (Dean and Barroso, "The Tail at Scale", CACM 2013). The second read has the same level, bound and
+// session as the first. Writes are never hedged.
 //
 // Hedges use at most half of the retry budget: without a hedge a read is slow, without a retry it
 // fails.

@@ -76,18 +76,18 @@ func (l *Lease) TTL() time.Duration {
 	return l.ttl
 }
 
-// Expires returns when the lease may end; the zero time if that is not known. It is counted from
-// before the request was sent, so the group never ends the lease earlier, as long as both
-// clocks run at the same rate. time.Until(l.Expires()) uses the monotonic clock, which
-// stands still while the machine is suspended; Remaining counts that time.
+// Expires returns when the lease may expire; the zero time if that is not known. It is counted from before the request
+// was sent, so the group never expires the lease earlier, as long as both clocks run at the same rate.
+// time.Until(l.Expires()) uses the monotonic clock, which stands still while the machine is suspended; Remaining counts
+// that time.
 func (l *Lease) Expires() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.expires
 }
 
-// Remaining returns how long the lease is certain to live; 0 if it may have ended. It includes the
-// time that the machine was suspended. A wall clock that is set forward shortens it.
+// Remaining returns how long the lease is certain to live; 0 if it may have expired. It includes the time that the
+// machine was suspended. A wall clock that is set forward shortens it.
 func (l *Lease) Remaining() time.Duration {
 	return max(0, -store.Elapsed(l.Expires(), time.Now()))
 }
@@ -104,8 +104,8 @@ func (l *Lease) renewed(sent time.Time, ttl time.Duration) {
 	}
 }
 
-// KeepAlive renews the lease for another TTL. It returns NotFound if the lease has ended, and its
-// keys were deleted.
+// KeepAlive renews the lease for another TTL. It returns NotFound if the lease has expired or was revoked, and its keys
+// were deleted.
 func (l *Lease) KeepAlive(ctx context.Context, opts ...Option) error {
 	sent := time.Now()
 	r, err := l.write(ctx, store.KeepAlive, opts)
@@ -115,13 +115,12 @@ func (l *Lease) KeepAlive(ctx context.Context, opts ...Option) error {
 	return err
 }
 
-// AutoRenew renews the lease in the background, three times in each TTL, and returns a channel that
-// is closed as soon as the lease may be lost. That is when no renewal was answered in time, which
-// the client knows before the group deletes the keys. If somebody else revokes the lease, the next
-// renewal finds that out.
+// AutoRenew renews the lease in the background, three times in each TTL, and returns a channel that is closed as soon
+// as the lease may be lost. That is when no renewal succeeded in time, which the client knows before the group deletes
+// the keys. If somebody else revokes the lease, the next renewal finds that out.
 //
-// The renewals also stop, and the channel is closed, when ctx ends, when Revoke is called, or when
-// the client is closed. They never resume: grant a new lease and put its keys again.
+// The renewals also stop, and the channel is closed, when ctx is done, when Revoke is called, or when the client is
+// closed. They never resume: grant a new lease and put its keys again.
 //
 // If at most a third of the TTL is known to remain, AutoRenew first calls KeepAlive and returns its error.
 func (l *Lease) AutoRenew(ctx context.Context) (lost <-chan struct{}, err error) {
@@ -175,8 +174,8 @@ func (l *Lease) awaitExpiry(ctx context.Context) {
 	}
 }
 
-// Revoke ends the lease and deletes its keys, at one revision. It returns NotFound if the lease has
-// ended before. It stops AutoRenew, even if it fails.
+// Revoke deletes the lease and its keys, at one revision. It returns NotFound if the lease no longer exists. It stops
+// AutoRenew, even if it fails.
 func (l *Lease) Revoke(ctx context.Context, opts ...Option) error {
 	l.revoke.Do(func() { close(l.revoked) })
 	_, err := l.write(ctx, store.Revoke, opts)
@@ -250,9 +249,9 @@ func (k *Keyspace) leaseShards(ctx context.Context, opts []Option) (keyspaceID u
 	return keyspaceID, list, err
 }
 
-// SetTTL makes a key expire after ttl, and never earlier. It replaces the TTL or the lease that the key
-// had, and keeps its value. An absent key is no error: Result.Found is false, and nothing changes. SetTTL
-// takes conditions and Fenced. cp only.
+// SetTTL makes a key expire after ttl, and never earlier. It replaces the TTL or the lease that the key had, and keeps
+// its value. An absent key is not an error: Result.Found is false, and nothing changes. SetTTL takes conditions and
+// Fenced. cp only.
 //
 // The change is a write: the key gets a new revision and version, and watches see a put of the same value.
 // It is Unsupported at cluster version 1.

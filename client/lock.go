@@ -92,13 +92,13 @@ func (l *Lock) Fence() Fence { return l.seat.fence }
 // second. Unlock and Client.Close close it, too.
 func (l *Lock) Lost() <-chan struct{} { return l.seat.life.Done() }
 
-// Unlock releases the lock. It returns NotFound if the lock was lost before. After any other error
-// the lock is released when its lease ends.
+// Unlock releases the lock. It returns NotFound if the lock was lost before. After any other error the lock is released
+// when its lease expires.
 func (l *Lock) Unlock(ctx context.Context) error { return l.seat.release(ctx) }
 
-// Detach stops renewing the lock without releasing it, and returns its lease. The lock is then held until the
-// lease ends or is revoked. Another process can renew it: see Keyspace.Lease, with the key of the Fence. Lost is
-// closed, because this client no longer watches the lock.
+// Detach stops renewing the lock without releasing it, and returns its lease. The lock is then held until the lease
+// expires or is revoked. Another process can renew it: see Keyspace.Lease, with the key of the Fence. Lost is closed,
+// because this client no longer watches the lock.
 func (l *Lock) Detach() *Lease {
 	l.seat.stop()
 	return l.seat.lease

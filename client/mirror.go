@@ -70,15 +70,15 @@ type mirrorGroup struct {
 	epoch   uint64 // cp: of the scan
 }
 
-// Mirror scans the keys with a prefix and returns a copy that follows their changes, until ctx ends
-// or the mirror is closed. The first copy includes what the session of ctx has seen.
+// Mirror scans the keys with a prefix and returns a copy that follows their changes, until ctx is done or the mirror is
+// closed. The first copy includes what the session of ctx has seen.
 //
-// Each group is followed on its own, so the writes of a transaction appear together, and writes of
-// different groups in any order. If a watch cannot go on, for example after Compacted, the mirror
-// scans its group again and shows the old items meanwhile. On ap the new items may be older, if the
-// only replica with some writes is unreachable. After a migration of the keyspace it scans all new groups.
+// Each group is followed on its own, so the writes of a transaction appear together, and writes of different groups in
+// any order. If a watch cannot continue, for example after Compacted, the mirror scans its group again and shows the
+// old items meanwhile. On ap the new items may be older, if the only replica with some writes is unreachable. After a
+// migration of the keyspace it scans all new groups.
 //
-// If the keys exceed cfg.MaxBytes, Mirror returns TooLarge; if they do later, the mirror ends.
+// If the keys exceed cfg.MaxBytes, Mirror returns TooLarge; if they do later, the mirror stops.
 func (k *Keyspace) Mirror(ctx context.Context, cfg MirrorConfig) (*Mirror, error) {
 	if cfg.MaxBytes < 0 {
 		return nil, invalid("MaxBytes is negative", "0 for the default")
@@ -181,10 +181,9 @@ func (m *Mirror) Items() []Item {
 	return all
 }
 
-// Err returns nil while the mirror follows changes, or tries to. Afterwards it returns why it ended:
-// TooLarge, NoSuchKeyspace, ClusterReplaced, Denied, or Canceled. Canceled also matches the error of the
-// mirror's context, ErrClosed if the client was closed, or context.Canceled after Close. The last items
-// remain readable.
+// Err returns nil while the mirror follows changes, or tries to. Afterwards it returns why it stopped: TooLarge,
+// NoSuchKeyspace, ClusterReplaced, Denied, or Canceled. Canceled also matches the error of the mirror's context,
+// ErrClosed if the client was closed, or context.Canceled after Close. The last items remain readable.
 func (m *Mirror) Err() error {
 	err := context.Cause(m.life)
 	if m.parent.Err() != nil && errors.Is(err, context.Cause(m.parent)) {
@@ -193,7 +192,7 @@ func (m *Mirror) Err() error {
 	return err
 }
 
-// Close ends the mirror and returns when its goroutines have ended.
+// Close stops the mirror and waits for its goroutines to exit.
 func (m *Mirror) Close() {
 	m.end(&store.Error{Code: store.Canceled, Op: "mirror", Cause: context.Canceled})
 	m.running.Wait()

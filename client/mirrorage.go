@@ -72,9 +72,9 @@ func (ms *marks) get(key markKey, read func() (mark, error)) *markRead {
 // Age returns how old the copy may be: later reads of the mirror show every write that was
 // acknowledged more than Age ago. It returns the largest Duration if there is no such proof.
 //
-// The proof is a bounded read of each group every second, which the mirrors of a client share. So Age
-// is up to three seconds in a healthy cluster, although changes arrive at once. It grows while a cp group has no
-// leader, while any replica of an ap group is unreachable, and after the mirror has ended.
+// The proof is a bounded read of each group every second, which the mirrors of a client share. So Age is up to three
+// seconds in a healthy cluster, although changes arrive at once. It grows while a cp group has no leader, while any
+// replica of an ap group is unreachable, and after the mirror has stopped.
 func (m *Mirror) Age() time.Duration {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -181,7 +181,7 @@ func (m *Mirror) includes(n uint32, a, b mark) bool {
 	return err == nil && joined == before
 }
 
-// Done returns a channel that is closed when the mirror has ended. Err then says why.
+// Done returns a channel that is closed when the mirror has stopped. Err then says why.
 func (m *Mirror) Done() <-chan struct{} { return m.life.Done() }
 
 // Changed returns a channel that is closed when the items may next have changed. Call it before reading
@@ -202,8 +202,8 @@ func (m *Mirror) Changed() <-chan struct{} {
 	return m.changed.Next()
 }
 
-// Await returns when the copy includes the write that has returned r, or a later state of its key. It waits as
-// long as ctx allows, or for the timeout of a call if ctx has no deadline. It returns Err if the mirror ends before.
+// Await returns when the copy includes the write that has returned r, or a later state of its key. It waits as long as
+// ctx allows, or for the timeout of a call if ctx has no deadline. It returns Err if the mirror stops first.
 //
 // A write outside the prefix may take a second. So may one of a client with Config.At on ap.
 func (m *Mirror) Await(ctx context.Context, r Result) error {

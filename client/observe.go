@@ -27,22 +27,21 @@ type Observer struct {
 	// Retry is called before each retry of a request that a node has received, and when the budget
 	// does not allow one.
 	Retry func(RetryEvent)
-	// Rejected is called when an attempt finds no place in its bulkhead.
+	// Rejected is called when an attempt exceeds the concurrency limit of its bulkhead.
 	Rejected func(node, keyspace string)
 	// Breaker is called when the state of a node's circuit breaker changes.
 	Breaker func(BreakerEvent)
-	// Fallback is called when a Get was answered by a later step of Prefer, and weaker than by the
-	// first.
+	// Fallback is called when a Get was served by a later step of Prefer, with a weaker guarantee than the first.
 	Fallback func(FallbackEvent)
 	// Hedge is called at the end of each read that was sent twice.
 	Hedge func(HedgeEvent)
-	// Joined is called when a read has used the answer to an identical one.
+	// Joined is called when a read has used the response to an identical one.
 	Joined func(keyspace string)
 	// Unordered is called for each call that names no session and gives up the order across keys: see
 	// store.Proof.Unordered.
 	Unordered func(keyspace string)
-	// Lost is called, from a goroutine of the client, when writes that calls without a session have seen
-	// are lost for good, and the client goes on without them.
+	// Lost is called, from a goroutine of the client, when writes that calls without a session have seen are lost
+	// permanently, and the client continues without them.
 	Lost func(Missing)
 	// Staleness is called, from a goroutine of the client, for each read that Config.SampleStaleness has selected.
 	Staleness func(StalenessEvent)
@@ -51,7 +50,7 @@ type Observer struct {
 	Forwarding func(on bool)
 }
 
-// CallEvent describes a call that has ended.
+// CallEvent describes a finished call.
 type CallEvent struct {
 	Op, Keyspace string
 	Level        store.Level // of a read
@@ -59,7 +58,7 @@ type CallEvent struct {
 	Err          error
 }
 
-// AttemptEvent describes an attempt that has ended.
+// AttemptEvent describes a finished attempt.
 type AttemptEvent struct {
 	Op, Keyspace, Node string
 	Failure            FailureKind // "" if it succeeded
@@ -72,20 +71,20 @@ type FailureKind string
 // The kinds of failures.
 const (
 	Transient FailureKind = "transient"  // it may be served later, or elsewhere
-	Overload  FailureKind = "overload"   // the node says when to come back
+	Overload  FailureKind = "overload"   // the node says when to retry
 	NotLeader FailureKind = "not-leader" // another node leads
-	Definite  FailureKind = "definite"   // it is the answer
+	Definite  FailureKind = "definite"   // a retry would fail in the same way
 	Unclear   FailureKind = "unknown"    // it may have been applied
 )
 
 // RetryEvent describes a retry.
 type RetryEvent struct {
 	Op, Keyspace string
-	Wait         time.Duration // before it
-	Refused      bool          // by the budget: the call ends
+	Wait         time.Duration // the backoff before the retry
+	Refused      bool          // the retry budget is exhausted, so the call fails
 }
 
-// FallbackEvent describes a degraded answer.
+// FallbackEvent describes a degraded response.
 type FallbackEvent struct {
 	Keyspace string
 	Kind     FallbackKind
@@ -94,7 +93,7 @@ type FallbackEvent struct {
 // HedgeEvent describes a read that was sent twice.
 type HedgeEvent struct {
 	Keyspace string
-	Won      bool // by the second
+	Won      bool // the second request finished first
 }
 
 // BreakerEvent describes a change of a circuit breaker.

@@ -120,8 +120,8 @@ func WithTTL(d time.Duration) Option { return func(o *options) { o.write.ttl = &
 //	hits, _, err := limits.Increment(ctx, user, 1, client.WithTTL(time.Minute), client.KeepTTL())
 func KeepTTL() Option { return func(o *options) { o.write.keepTTL = true } }
 
-// WithLease attaches the key of a Put to a lease, so that it is deleted when the lease ends. Both
-// must be in the same group of the same keyspace, and l must not be nil, or the put is Invalid. cp only.
+// WithLease attaches the key of a Put to a lease, so that it is deleted when the lease expires. Both must be in the
+// same group of the same keyspace, and l must not be nil, or the put is Invalid. cp only.
 func WithLease(l *Lease) Option { return func(o *options) { o.write.lease, o.write.leased = l, true } }
 
 // Fenced makes a write of a key or a Txn fail with Conflict if the lock or

@@ -15,13 +15,12 @@ type Resilience struct {
 	// received, and redirects to the leader, are not counted.
 	Budget  float64
 	Breaker Breaker // of each node
-	// Bulkhead limits the calls in progress for each pair of node and keyspace. If there is no
-	// place, reads and writes to ap keyspaces use another node. Other calls return Overloaded, and
-	// nothing was sent.
+	// Bulkhead limits the calls in progress for each pair of node and keyspace. At the limit, reads and writes to ap
+	// keyspaces use another node. Other calls return Overloaded, and nothing was sent.
 	Bulkhead Bulkhead
 	Hedge    Hedge // off by default
-	// NoSingleFlight disables the sharing of reads. Otherwise an eventual or bounded read uses the
-	// answer to an identical read in progress, if its level allows that.
+	// NoSingleFlight disables the sharing of reads. Otherwise an eventual or bounded read uses the response to an
+	// identical read in progress, if its level allows that.
 	NoSingleFlight bool
 	// StrictOrder makes the calls that name no session as strict as those of a named one: while a write
 	// that the client has seen cannot be reached, they fail, whatever their keys. Otherwise only calls on
@@ -31,13 +30,13 @@ type Resilience struct {
 
 // Breaker configures the circuit breakers. Each node has one.
 //
-// A call counts as failed if the node did not answer. An error is an answer. While the circuit of a
-// node is open, calls go to other nodes. A call that only this node can serve still tries it from
-// time to time. Probes in the background find out when a node is back.
+// A call counts as failed if the node did not respond. An error counts as a response. While the circuit of a node is
+// open, calls go to other nodes. A call that only this node can serve still tries it from time to time. Probes in the
+// background find out when a node is back.
 type Breaker struct {
-	// Rate is the share of failed calls within Window from which on the circuit opens; 0.5 if zero.
-	// It applies from Calls calls on; 10 if zero. Calls that avoid a silent node count as failed if
-	// the node is still silent when it is tried again.
+	// Rate is the share of failed calls within Window at which the circuit opens; 0.5 if zero. It applies once the
+	// window has Calls calls; 10 if zero. Calls that avoid a silent node count as failed if the node is still silent
+	// when it is tried again.
 	Rate   float64
 	Calls  uint
 	Window time.Duration // 10 s if zero
@@ -49,7 +48,7 @@ type Breaker struct {
 	// SlowStart is the time in which a node that is back gets a growing share of its calls; 10 s if
 	// zero. Calls that only it can serve are sent at once.
 	SlowStart time.Duration
-	// Off disables the circuit breakers. A node that did not answer still comes last for 5 s.
+	// Off disables the circuit breakers. A node that did not respond still comes last for 5 s.
 	Off bool
 }
 
@@ -182,11 +181,11 @@ func backoff(last time.Duration) time.Duration {
 	return Backoff{}.withDefaults().wait(0, last)
 }
 
-// Bulkhead limits the calls of one keyspace that are in progress at one node, so that a slow keyspace
-// or a slow node does not hold up calls to the others. During a migration of the keyspace, a call waits for a
-// place until its deadline, unless Wait is negative.
+// Bulkhead limits the calls of one keyspace that are in progress at one node, so that a slow keyspace or a slow node
+// does not hold up calls to the others. During a migration of the keyspace, a call waits for a slot until its deadline,
+// unless Wait is negative.
 type Bulkhead struct {
 	Calls uint          // at a time; 256 if zero
-	Wait  time.Duration // for a place; 100 ms if zero, not at all if negative
+	Wait  time.Duration // the longest wait for a slot; 100 ms if zero, none if negative
 	Off   bool
 }

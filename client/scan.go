@@ -85,8 +85,8 @@ func (k *Keyspace) BeginScan(ctx context.Context, q store.Query, opts ...Option)
 	return s, nil
 }
 
-// Revision returns the revision that a scan of one cp group shows, also if the range is empty. It
-// returns 0 for several groups, which have Revisions, and on ap, where a watch continues with Since.
+// Revision returns the revision that a scan of one cp group shows, even if the range is empty. It returns 0 for several
+// groups, which have Revisions, and on ap, where a watch continues with Since.
 func (s *Scanner) Revision() uint64 {
 	if len(s.scan.parts) != 1 {
 		return 0
@@ -100,8 +100,8 @@ func (s *Scanner) Revisions() map[uint32]uint64 { return maps.Clone(s.revisions)
 // Nodes returns the sorted names of the nodes whose replicas the scan shows, even if the range is empty.
 func (s *Scanner) Nodes() []string { return slices.Compact(slices.Sorted(slices.Values(s.nodes))) }
 
-// Items yields the items that it has not yielded before, as Scan does. If the caller ends the loop while
-// a page is being fetched, Items waits for that page, from which a later call continues.
+// Items yields the items that it has not yielded before, as Scan does. If the caller leaves the loop while a page is
+// being fetched, Items waits for that page, from which a later call continues.
 func (s *Scanner) Items(ctx context.Context) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		// A canceled request could be for the last page, after which the node soon drops the view.

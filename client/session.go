@@ -14,10 +14,10 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Session is what a sequence of calls has read and written, in all groups and keyspaces of a
-// cluster. Later calls of the session are shown at least that, as far as their level promises it.
-// If no reachable replica has it, they fail with SessionUnreachable or WritesLost: see
-// [Client.GiveUp]. It is safe for concurrent use, but concurrent calls are not ordered.
+// Session records what a sequence of calls has read and written, in all groups and keyspaces of a cluster. Later calls
+// of the session see at least that, as far as their level promises it. If no reachable replica has it, they fail with
+// SessionUnreachable or WritesLost: see [Client.GiveUp]. It is safe for concurrent use, but concurrent calls are not
+// ordered.
 type Session struct {
 	hosts    route.Hosts
 	outdated atomic.Bool
@@ -61,7 +61,7 @@ func (s *Session) Token() string {
 // cluster was restored since the session read it. Continue in a new session.
 func (s *Session) Outdated() bool { return s.outdated.Load() }
 
-// Err returns why calls of the session were refused: TokenMismatch if it is Outdated, or else the last
+// Err returns why calls of the session were rejected: TokenMismatch if it is Outdated, or else the last
 // SessionUnreachable or WritesLost since [Client.GiveUp]. It returns nil if there was none.
 func (s *Session) Err() error {
 	if s.Outdated() {
@@ -268,10 +268,9 @@ func (c *Client) sessionIn(ctx context.Context) *Session {
 	return c.session.Load()
 }
 
-// AdmitSession is ResumeSession for a token from an untrusted sender. It returns TokenMismatch for
-// a token of another cluster, which otherwise the first call would return. It accepts a token from
-// before a restore or a recovery, which only the groups can recognize. It may ask a node for the topology. If no
-// node answers, it accepts the token.
+// AdmitSession is ResumeSession for a token from an untrusted sender. It returns TokenMismatch for a token of another
+// cluster, which otherwise the first call would return. It accepts a token from before a restore or a recovery, which
+// only the groups can recognize. It may ask a node for the topology. If no node responds, it accepts the token.
 func (c *Client) AdmitSession(ctx context.Context, tok string) (*Session, error) {
 	t, err := token.Parse(tok)
 	if err != nil {
@@ -291,7 +290,7 @@ func (c *Client) AdmitSession(ctx context.Context, tok string) (*Session, error)
 	return resumed(t), nil
 }
 
-// Join adds the Token of an answer from another process, to which this session was sent.
+// Join adds the Token of a response from another process, to which this session was sent.
 func (s *Session) Join(tok string) error {
 	t, err := token.Parse(tok)
 	if err != nil || tok == "" {

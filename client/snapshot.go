@@ -28,20 +28,17 @@ const snapshotTimeout = 10 * time.Minute
 // chunkBytes is how much of a group goes into one message.
 const chunkBytes = 256 << 10
 
-// Snapshot says what Save wrote: of which keyspace and which cluster and, group after
-// group, how much, at which revision and when.
+// Snapshot describes a file that Save wrote: its cluster and keyspace, and the size, revision and time of each group.
 type Snapshot = backup.File
 
-// Save writes what a cp keyspace holds to out while it is in use: each group as it is at
-// one revision, which is at least that of every write acknowledged before the call.
-// Groups are not aligned with each other. Sessions, and the changes that a watch could
-// resume from, are not in it. Without a deadline and without WithTimeout, the only option,
-// it fails after ten minutes without progress.
+// Save writes a snapshot of a cp keyspace to out while the keyspace is in use. Each group is saved at one revision,
+// which includes every write acknowledged before the call. Different groups are saved at different times. The snapshot
+// omits sessions and the history that watches resume from. The only option is WithTimeout. Without it or a deadline,
+// Save fails after ten minutes without progress.
 //
-// What an error leaves in out is a beginning, which VerifySnapshot refuses. If a node
-// breaks off, another member of the group begins anew where out can be taken back, with
-// Seek and Truncate as of an *os.File; else the save ends with Unavailable. Denied says
-// that out could not be written, Unsupported that the keyspace is ap: see Client.SaveBackup.
+// If a node fails, another member sends the group again, provided that out has Seek and Truncate like an *os.File.
+// Otherwise the error is Unavailable. It is Denied if out cannot be written, and Unsupported for an ap keyspace, which
+// needs Client.SaveBackup. After an error out holds a partial file, which VerifySnapshot rejects.
 func (k *Keyspace) Save(ctx context.Context, out io.Writer, opts ...Option) error {
 	o, err := k.c.snapshotOptions(opts)
 	if err == nil && o.anywhere {
@@ -68,9 +65,9 @@ func (k *Keyspace) Save(ctx context.Context, out io.Writer, opts ...Option) erro
 	return nil
 }
 
-// VerifySnapshot reads what Save wrote to its last checksum, and says what it holds. It
-// asks no cluster. Corrupt says that something is damaged or missing, and in which group;
-// Invalid that in is another kind of file, such as a backup; Denied that in could not be read.
+// VerifySnapshot checks every checksum of a snapshot, and describes it. It needs no cluster. It returns Corrupt, with
+// the group, if data is damaged or missing, Invalid if in is another kind of file, such as a backup, and Denied if in
+// cannot be read.
 func VerifySnapshot(in io.Reader) (Snapshot, error) {
 	var head filekind.Head
 	saved, err := backup.Inspect(io.TeeReader(in, &head))
@@ -86,7 +83,7 @@ func VerifySnapshot(in io.Reader) (Snapshot, error) {
 	return saved, nil
 }
 
-// Restored is what a Restore made of a keyspace, group after group.
+// Restored is the result of Restore, for each group.
 type Restored struct {
 	Keys   uint64
 	Groups []RestoredGroup
@@ -96,23 +93,20 @@ type Restored struct {
 type RestoredGroup struct {
 	Group    store.GroupID
 	Keys     uint64
-	Revision uint64 // above that of the snapshot, and all that the group had used
-	Epoch    uint64 // in which tokens, watches and sessions of before mean nothing
+	Revision uint64 // higher than the snapshot's revision, and than any that the group has used
+	Epoch    uint64 // the new epoch, which invalidates earlier tokens, watches and sessions
 }
 
-// Restore replaces everything in a cp keyspace by what Save wrote. What was written since
-// the save is lost. Leases come back with their whole TTL. Each group begins a new epoch:
-// sessions of before get TokenMismatch, watches Compacted, and a write that was under way
-// SessionExpired. Go on in a new session; a client that was told so of its own begins one.
-// Revisions continue above all earlier ones, so fences keep growing.
+// Restore replaces the contents of a cp keyspace with a snapshot from Save. Writes since the snapshot are lost. Leases
+// restart with their full TTL. Each group begins a new epoch: earlier sessions fail with TokenMismatch, watches with
+// Compacted, and writes in progress with SessionExpired. Continue in a new session; the client replaces its own after
+// that error. Revisions continue above all earlier ones, so fencing tokens keep increasing.
 //
-// The keyspace must have as many groups as the one that was saved and, without
-// FromAnywhere, be the same one; else it is Invalid. All of in is verified before anything
-// is changed. Then one group after the other is replaced through its leader, whole or not
-// at all. If that breaks off, the error is Unknown, and Restored holds the groups that
-// were replaced for certain; any other error says that nothing was changed. A restore may
-// be repeated. Options are FromAnywhere and WithTimeout; without that and without a
-// deadline it fails after ten minutes without progress.
+// The error is Invalid unless the keyspace has as many groups as the snapshot and, without FromAnywhere, is the one
+// that was saved. Restore verifies all of in, and then replaces the groups one at a time, each atomically. If it is
+// interrupted, the error is Unknown, and Restored lists the groups that were certainly replaced. After any other error
+// nothing was changed. A restore may be repeated. The options are FromAnywhere and WithTimeout. Without a timeout or a
+// deadline, it fails after ten minutes without progress.
 func (k *Keyspace) Restore(ctx context.Context, in io.ReadSeeker, opts ...Option) (Restored, error) {
 	o, err := k.c.snapshotOptions(opts)
 	if err != nil {

@@ -36,16 +36,15 @@ func (k *Keyspace) Increment(ctx context.Context, key string, delta int64, opts 
 
 // TxnResult is the result of a transaction.
 type TxnResult struct {
-	Held     bool               // the comparisons held, and Then was done; else Else was
+	Held     bool               // true if the comparisons held and Then ran, false if Else ran
 	Steps    []store.StepResult // one for each step that was done
 	Revision uint64
 	Proof    store.Proof
 }
 
-// Txn applies t.Then if every comparison of t.If holds, and t.Else otherwise, at one revision. If a
-// comparison does not hold, Held is false; that is no error. Values are compared byte by byte, so
-// "10" is less than "9". All keys must be in one group, or the transaction is Invalid: give them
-// the same {tag}. cp only.
+// Txn applies t.Then if every comparison of t.If holds, and t.Else otherwise, at one revision. If a comparison does not
+// hold, Held is false; that is not an error. Values are compared byte by byte, so "10" is less than "9". All keys must
+// be in one group, or the transaction is Invalid: give them the same {tag}. cp only.
 //
 //	r, err := accounts.Txn(ctx, store.Txn{
 //		If:   []store.Compare{client.ValueIs("{u42}/state", []byte("open"))},
@@ -104,13 +103,12 @@ func IncrementStep(key string, delta int64) store.Step {
 	return store.Step{Op: store.Increment, Key: key, Delta: delta}
 }
 
-// Fence is the fencing token of a lock or a leadership (Kleppmann, "How to do distributed locking",
-// 2016). Revision grows from holder to holder, so other systems can refuse a lower one than they
-// have seen. Within the keyspace use the option Fenced, which checks that the fence is current at
-// the moment of the write.
+// Fence is the fencing token of a lock or a leadership (Kleppmann, "How to do distributed locking", 2016). Revision
+// grows from holder to holder, so other systems can reject a lower one than they have seen. Within the keyspace use the
+// option Fenced, which checks that the fence is current at the moment of the write.
 type Fence struct {
-	Key      string // the holder's own
-	Revision uint64 // that created it
+	Key      string // the holder's key in the queue
+	Revision uint64 // the revision that created Key
 }
 
 // fenced returns the command as a transaction that first checks the fence. A DeletePrefix checks it itself.

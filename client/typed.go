@@ -163,8 +163,8 @@ func (t Typed[T]) dropsSiblings(change func(TypedItem[T]) (T, error), item Item,
 	})
 }
 
-// Scan is Keyspace.Scan with decoded values. An item that cannot be decoded is yielded with its
-// error, and the scan goes on unless the loop breaks.
+// Scan is Keyspace.Scan with decoded values. An item that cannot be decoded is yielded with its error, and the scan
+// continues unless the loop breaks.
 func (t Typed[T]) Scan(ctx context.Context, q store.Query, opts ...Option) iter.Seq2[TypedItem[T], error] {
 	return func(yield func(TypedItem[T], error) bool) {
 		for item, err := range t.Keyspace.Scan(ctx, q, opts...) {

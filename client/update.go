@@ -30,10 +30,10 @@ var ErrDeleteKey = errors.New("delete the key")
 //   - On an lww keyspace conflicts are not detected: one of several concurrent updates wins.
 //   - Counters, sets and maps return Unsupported. Their own methods merge concurrent writes.
 //
-// The key keeps its lease or its expiry time, unless WithLease or WithTTL is given. If it expires
-// between the read and a write that would keep them, Update begins again. Update also
-// takes In, WithW and Fenced. It goes on as long as ctx and WithTimeout allow, and then returns
-// Unavailable. Without a deadline each read and write has the timeout of a call.
+// The key keeps its lease or its expiry time, unless WithLease or WithTTL is given. If it expires between the read and
+// a write that would keep them, Update begins again. Update also takes In, WithW and Fenced. It continues as long as
+// ctx and WithTimeout allow, and then returns Unavailable. Without a deadline each read and write has the timeout of a
+// call.
 //
 // Update never begins again after a write that may have been applied, because that could apply
 // change twice. It returns the error of that write: see store.OutcomeOf.

@@ -169,13 +169,13 @@ type missingWrites struct {
 	held store.Entry
 }
 
-// GiveUp removes from the session the writes that are lost, or that no reachable replica holds, and returns
-// their groups. The session keeps everything else that it has seen. Use it after SessionUnreachable or
-// WritesLost, when going on matters more than seeing those writes. They may still appear later.
-// The token records up to 64 of them, so that the dependencies of later answers do not bring them back.
+// GiveUp removes from the session the writes that are lost, or that no reachable replica holds, and returns their
+// groups. The session keeps everything else that it has seen. Use it after SessionUnreachable or WritesLost, when
+// continuing matters more than seeing those writes. They may still appear later. The token records up to 64 of them, so
+// that the dependencies of later responses do not bring them back.
 //
-// Reachable means reachable from the node that last refused the session or, if that does not answer, from
-// another one.
+// Reachable means reachable from the node that last rejected the session or, if that does not respond, from another
+// one.
 func (c *Client) GiveUp(ctx context.Context, s *Session) ([]Missing, error) {
 	if s == nil {
 		return nil, invalid("the session is nil", "client.NewSession")

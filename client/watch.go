@@ -22,7 +22,7 @@ type Change struct {
 	Resume string
 }
 
-// Watch is a watch in progress. It belongs to one goroutine, but for Close.
+// Watch is a watch in progress. Only Close may be called concurrently.
 type Watch struct {
 	k       *Keyspace
 	watcher *watch.Watcher
@@ -48,9 +48,8 @@ type Watch struct {
 // continues after the last change that was returned, without a gap or a duplicate. It ends with
 // ctx, or by Close.
 //
-// In a keyspace with several groups the changes are ordered within each group only, and q.From is
-// refused, because revisions belong to groups. A key, a prefix with a {tag} and InGroup select one
-// group.
+// In a keyspace with several groups the changes are ordered within each group only, and q.From is rejected, because
+// revisions belong to groups. A key, a prefix with a {tag} and InGroup select one group.
 //
 // On ap each write is returned once, in the order in which the replica has applied it. Replicas
 // have different orders, but none has a write before another that it depends on. A later watch can
@@ -131,15 +130,14 @@ func (w *Watch) connect(ctx context.Context, ks shard.Keyspace, q store.WatchQue
 
 // Next returns the next change, which the session of the watch covers from then on.
 //
-// It returns Unavailable at the deadline of ctx, and about every ten seconds while no node serves one
-// of the groups. It returns Canceled if ctx is canceled. In these cases the watch goes on without a gap.
-// On ap, Unavailable also matches SessionUnreachable if the watch waits for a replica that has its last change.
+// It returns Unavailable at the deadline of ctx, and about every ten seconds while no node serves one of the groups. It
+// returns Canceled if ctx is canceled. In these cases the watch continues without a gap. On ap, Unavailable also
+// matches SessionUnreachable if the watch waits for a replica that has its last change.
 //
-// Any other error ends the watch, is not retryable, and is returned by all later calls: Canceled, if
-// the watch or the client was closed (ErrClosed) or the context of the watch has ended; Compacted, if
-// the group no longer has the next changes, with the reason KeyspaceMigrated if the groups or the mode have changed;
-// WritesLost, if a crash has lost ap writes that the watch has passed;
-// NoSuchKeyspace; TokenMismatch; ClusterReplaced; Denied; Invalid.
+// Any other error stops the watch, is not retryable, and is returned by all later calls: Canceled, if the watch or the
+// client was closed (ErrClosed) or the context of the watch is done; Compacted, if the group no longer has the next
+// changes, with the reason KeyspaceMigrated if the groups or the mode have changed; WritesLost, if a crash has lost ap
+// writes that the watch has passed; NoSuchKeyspace; TokenMismatch; ClusterReplaced; Denied; Invalid.
 func (w *Watch) Next(ctx context.Context) (Change, error) {
 	for !w.ended() {
 		u, outage := w.watcher.Take()
@@ -205,7 +203,7 @@ func (w *Watch) consume(ctx context.Context, u *watch.Update) (resume string, er
 	return resume, nil
 }
 
-// Close ends the watch and returns when its goroutines have ended.
+// Close stops the watch and waits for its goroutines to exit.
 func (w *Watch) Close() {
 	w.end()
 	w.watcher.Wait()

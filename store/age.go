@@ -6,9 +6,8 @@ import "time"
 // monotonic and the wall clock show. The monotonic clock stands still while the machine is
 // suspended, and the wall clock may be set back.
 //
-// Use it where an underestimate breaks a promise, such as for the age of a proof or the time since
-// a lease was renewed. Where an overestimate would break one, such as for the end of a TTL, use the
-// monotonic clock alone.
+// Use it where an underestimate breaks a promise, such as for the age of a proof or the time since a lease was renewed.
+// Where an overestimate would break one, such as for the expiration of a TTL, use the monotonic clock alone.
 func Elapsed(from, to time.Time) time.Duration {
 	return max(to.Sub(from), to.Round(0).Sub(from.Round(0)))
 }

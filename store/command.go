@@ -28,14 +28,14 @@ const (
 	Transact
 	// Grant creates a lease that lives for TTL. Result.Lease is its ID. cp only.
 	Grant
-	// KeepAlive renews Lease for another TTL. It is NotFound if the lease has ended, and its keys
-	// were deleted. cp only.
+	// KeepAlive renews Lease for another TTL. It is NotFound if the lease has expired or was revoked, and its keys were
+	// deleted. cp only.
 	KeepAlive
-	// Revoke ends Lease and deletes the attached keys, at one revision. cp only.
+	// Revoke deletes Lease and the attached keys, at one revision. cp only.
 	Revoke
 	// Get reads Key as a step of a Txn. It is no command by itself.
 	Get
-	// CloseSession ends the write session Request.Session. cp only.
+	// CloseSession closes the write session Request.Session. cp only.
 	CloseSession
 	// DeletePrefix removes the keys of the group that begin with Prefix, at one revision. It may stop
 	// at a limit, after the first keys in order, and then sets Result.More. If it has a Txn, that has
@@ -66,35 +66,34 @@ func (o Op) String() string { return opNames.format(o, "op") }
 type Command struct {
 	Op    Op
 	Key   string
-	Field string // ap, set and map: the member or field of Key that is meant
+	Field string // ap: the member of a set, or the field of a map
 	Value []byte
 	If    Condition // cp only
 	After Entry     // the session's entry: the write is ordered after it, wherever it is read
-	Deps  Deps      // what the session has seen of other groups: whoever reads this one is told
+	Deps  Deps      // what the session has seen of other groups; readers of this write inherit it
 
 	// Context covers the values of this key that the writer has read (ap); the write supersedes
 	// exactly those. If it is nil, the conflict policy decides.
 	Context Entry
-	Blind   bool // ap, siblings: supersede nothing, stand beside what is there
+	Blind   bool // ap, siblings: add the value without replacing any other
 	W       W    // ap: how many replicas must hold it; the zero W is the keyspace's
 
 	Delta int64 // of Increment
-	// TTL is the lifetime of the lease of a Grant, or of the key of a Put, a SetTTL or, on cp, an
-	// Increment; 0 is none. It is rounded up to milliseconds. On cp the group creates a lease for the
-	// key, which ends with the write that leaves no key attached to it. On ap only the value of this
-	// Put ends, by a delete that the node writes which accepted the Put, or any other member ten
-	// seconds later. It ends early by no more than that node's clock is ahead.
+	// TTL is the lifetime of the lease of a Grant, or of the key of a Put, a SetTTL or, on cp, an Increment; 0 is none.
+	// It is rounded up to milliseconds. On cp the group creates a lease for the key, and deletes it once no key is
+	// attached. On ap only the value of this Put expires. The node that accepted the Put deletes it, or any other
+	// member does ten seconds later. It expires early by no more than that node's clock is ahead.
 	TTL time.Duration
-	// KeepTTL makes a Put or an Increment leave the TTL or lease of an existing key as it is, also if
-	// the key has none. TTL then applies only if the command creates the key. cp only.
+	// KeepTTL makes a Put or an Increment leave the TTL or lease of an existing key as it is, even if the key has none.
+	// TTL then applies only if the command creates the key. cp only.
 	KeepTTL bool
-	Lease   uint64 // Put: the lease the key is attached to, 0 none. KeepAlive, Revoke: which
+	Lease   uint64 // the lease to renew or revoke, or to which a Put attaches its key; 0 for none
 	Txn     *Txn   // of Transact, and optional for DeletePrefix
 	// Prefix selects the keys of a DeletePrefix. It is not empty.
 	Prefix string
-	// Enqueue makes a Put with IfAbsent ask for Result.Ahead. The keys that differ from Key only after its last
-	// slash form a queue, in the order in which they were created. The caller needs the right to read them.
-	// Once the upgrade of the cluster is finished, the lease for TTL outlives the key, like one of a Grant.
+	// Enqueue makes a Put with IfAbsent ask for Result.Ahead. The keys that differ from Key only after its last slash
+	// form a queue, in the order in which they were created. The caller needs permission to read them. Once the upgrade
+	// of the cluster is finished, the lease for TTL outlives the key, like one of a Grant.
 	Enqueue bool
 	// InheritExpiry makes a Put keep the expiry time of the values that it supersedes, or of the key's other values
 	// if those are gone. It is Conflict if the key is absent. TTL then applies only at nodes of earlier releases,
@@ -135,7 +134,7 @@ type Compare struct {
 	Key      string
 	Target   Target
 	Relation Relation
-	Value    []byte // with TargetValue, compared byte by byte: "10" is less than "9"; must be nil else
+	Value    []byte // with TargetValue, compared byte by byte: "10" is less than "9"; otherwise nil
 	Number   uint64 // with all other targets; must be 0 with TargetValue
 }
 
@@ -192,7 +191,7 @@ type Step struct {
 type StepResult struct {
 	Found    bool   // the key was there before the step
 	Value    []byte // of a Get; of an Increment, the sum
-	Revision uint64 // of a Get: that wrote the key last; of a write: the Txn's
+	Revision uint64 // the key's last write for a Get, and the transaction's revision for a write
 	Replaced uint64 // of a write: the revision it replaced, 0 if there was none
 	// Remaining is, of a Get, how long the key has left: 0 without a TTL or a lease, else at least a
 	// millisecond. Nodes of earlier releases leave it 0.
@@ -223,8 +222,7 @@ const (
 type Request struct {
 	Session uint64
 	Number  uint64 // from 1, one for each call of the session
-	// Lowest is the lowest number of a call in progress. The group forgets answers to lower ones,
-	// and refuses them.
+	// Lowest is the lowest number of a call in progress. The group forgets responses to lower ones, and rejects them.
 	Lowest uint64
 	// Retry reports that an earlier attempt may have arrived. An ap replica that does not know the
 	// number then returns Unknown instead of writing again.
@@ -239,10 +237,10 @@ func (r Request) Named() bool { return r.Number != 0 }
 type W uint8
 
 const (
-	WDefault  W = iota // the keyspace's
-	WLocal             // the replica that took it
-	WMajority          // a majority of the placement
-	WAll               // every replica of the placement
+	WDefault  W = iota // the keyspace's default
+	WLocal             // the replica that received the write
+	WMajority          // a majority of the group's replicas
+	WAll               // all of the group's replicas
 )
 
 var wNames = names[W]{WDefault: "default", WLocal: "local", WMajority: "majority", WAll: "all"}
@@ -316,15 +314,13 @@ func ParsePolicy(name string) (Policy, error) {
 type Durability uint8
 
 const (
-	// Fsync writes it to disk, where it survives a power cut. Writes that wait together share one
-	// sync.
+	// Fsync writes it to disk, where it survives a power failure. Writes that wait together share one sync.
 	Fsync Durability = iota + 1
 	// OS passes it to the operating system. A crash of the machine may lose the last moments, which
 	// are counted and reported.
 	OS
-	// Memory applies it, and writes nothing to disk. When the process ends, the replica is empty,
-	// and other members fill it before it serves. Writes that none of them had are lost, counted
-	// and reported.
+	// Memory applies it, and writes nothing to disk. When the process exits, the replica is empty, and other members
+	// fill it before it serves. Writes that none of them had are lost, counted and reported.
 	Memory
 )
 
@@ -356,12 +352,12 @@ type Result struct {
 	Acked      int    // ap: replicas known to hold it, this one included
 	Wanted     int    // ap: replicas that w asked for
 	Entry      Entry  // what a session must remember of having written this
-	Deps       Deps   // and of other groups, as the answer may show what depends on them
+	Deps       Deps   // what a session must remember of other groups
 	Signatures []byte `json:"-"` // as in Page
 	Proof      Proof
 
 	Lease uint64        // of a Grant, or the last one that the command made for the TTL of a key
-	TTL   time.Duration // of a Grant and a KeepAlive: how long from when the call was made
+	TTL   time.Duration // Grant, KeepAlive: the lease's lifetime, counted from the start of the call
 	Held  bool          // of a Txn: the comparisons held, and Then was done
 	Steps []StepResult  // of a Txn: one for each step that was done
 

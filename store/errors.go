@@ -13,10 +13,10 @@ type Code string
 
 // The codes. MaybeApplied and Retryable describe them.
 const (
-	NotLeader          Code = "NotLeader"          // ask Leader; nothing was done
-	Unavailable        Code = "Unavailable"        // nobody could serve it in time; nothing was done
+	NotLeader          Code = "NotLeader"          // retry at Leader; not applied
+	Unavailable        Code = "Unavailable"        // no replica could serve it in time; not applied
 	Unknown            Code = "Unknown"            // it may have been applied
-	NotReplicated      Code = "NotReplicated"      // held by fewer than w replicas; it will spread
+	NotReplicated      Code = "NotReplicated"      // fewer than w replicas have the write; replication continues
 	LevelUnsupported   Code = "LevelUnsupported"   // this mode has no such level
 	Unsupported        Code = "Unsupported"        // this mode has no such operation
 	SessionUnreachable Code = "SessionUnreachable" // no reachable replica covers the session
@@ -24,28 +24,28 @@ const (
 	TokenMismatch      Code = "TokenMismatch"      // a token or context of another cluster or epoch
 	WritesLost         Code = "WritesLost"         // the session names writes that no replica has any more
 	TooStale           Code = "TooStale"           // no replica can prove the bound
-	Conflict           Code = "Conflict"           // a condition did not hold; nothing was done
+	Conflict           Code = "Conflict"           // a condition did not hold; not applied
 	TooManySiblings    Code = "TooManySiblings"
 	NotFound           Code = "NotFound"
 	NoSuchKeyspace     Code = "NoSuchKeyspace"
 	AlreadyExists      Code = "AlreadyExists"
 	TooLarge           Code = "TooLarge"
-	Overloaded         Code = "Overloaded" // nothing was done; RetryAfter says when to come back
+	Overloaded         Code = "Overloaded" // not applied; retry after RetryAfter
 	QuotaExceeded      Code = "QuotaExceeded"
 	Compacted          Code = "Compacted"
 	CircuitOpen        Code = "CircuitOpen"
 	Denied             Code = "Denied"
-	Unauthenticated    Code = "Unauthenticated" // a certificate is missing or was refused
+	Unauthenticated    Code = "Unauthenticated" // a certificate is missing or was rejected
 	Invalid            Code = "Invalid"
 	Corrupt            Code = "Corrupt"
 )
 
-// Canceled means that the caller canceled the call, or closed the client or the watch; nothing was
-// done. Only the Go client returns it. Nodes never send it.
+// Canceled means that the caller canceled the call, or closed the client or the watch; nothing was applied. Only the Go
+// client returns it. Nodes never send it.
 const Canceled Code = "Canceled"
 
-// ClusterReplaced means that another cluster has taken the addresses of the client's own, and that the
-// client has ended; nothing was done. Only the Go client returns it. Nodes never send it.
+// ClusterReplaced means that another cluster has taken the addresses of the client's own, and that the client has
+// closed; nothing was applied. Only the Go client returns it. Nodes never send it.
 const ClusterReplaced Code = "ClusterReplaced"
 
 // Codes lists every code that a node may send.
@@ -85,10 +85,10 @@ type Reason string
 const (
 	NotInteger        Reason = "NotInteger"        // Invalid: the key of an increment holds no integer
 	Overflow          Reason = "Overflow"          // Invalid: the sum of an increment has more than 64 bits
-	TooManyDeps       Reason = "TooManyDeps"       // TooLarge: the group has no room for the dependencies of a write
+	TooManyDeps       Reason = "TooManyDeps"       // TooLarge: the group has no space for the dependencies of a write
 	CountUnfinished   Reason = "CountUnfinished"   // Unavailable: a node began to count, and ran out of time
 	KeyspaceFull      Reason = "KeyspaceFull"      // QuotaExceeded: the keyspace has reached its quota
-	RemovalUnfinished Reason = "RemovalUnfinished" // Unknown: the removal of a node has begun, and goes on
+	RemovalUnfinished Reason = "RemovalUnfinished" // Unknown: the removal of a node has begun, and continues
 	ReadOnly          Reason = "ReadOnly"          // Denied: the keyspace is read-only
 	// KeyspaceMigrated means that the groups or the mode of the keyspace have changed. The code is NoSuchKeyspace for
 	// a call to an old group, Conflict for an old context, and Compacted for an old position.
@@ -104,14 +104,14 @@ func (r Reason) Error() string { return string(r) }
 // whatever its Cause is. So does Canceled, whose Cause may be the error of another call.
 type Error struct {
 	Code       Code
-	Op         string // what was tried: get, put, …
+	Op         string // the operation, such as get or put
 	Keyspace   string
 	Group      GroupID
-	Node       string        // who says so
-	Leader     string        // with NotLeader: whom to ask, or ""
-	RetryAfter time.Duration // with Overloaded: how long to stay away
+	Node       string        // the node that reported the error
+	Leader     string        // with NotLeader: the leader, or "" if it is unknown
+	RetryAfter time.Duration // with Overloaded: how long to wait before a retry
 	Msg        string        // one sentence: the field, the value's size or form, the limit
-	Try        string        // one line: what to try
+	Try        string        // a hint for the next step, in one line
 	Cause      error
 	Reason     Reason // optional
 	// Advice is set if Try advises an operator to act. It is a JSON object with the fields "try" and "advice" of a
@@ -214,12 +214,12 @@ func AsError(err error) *Error {
 	return &Error{Code: Unknown, Cause: err}
 }
 
-// Expired returns the error of a call whose context ended before anything was done for it.
+// Expired returns the error of a call whose context was done before it had any effect.
 func Expired(ctx context.Context, waitedFor string) *Error {
 	return &Error{Code: Unavailable, Msg: "timed out waiting for " + waitedFor, Cause: context.Cause(ctx)}
 }
 
-// Outcome is how a call ended, over all its attempts.
+// Outcome says whether a call was applied, considering all its attempts.
 type Outcome string
 
 const (

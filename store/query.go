@@ -11,7 +11,7 @@ import (
 type Query struct {
 	Key   string
 	Level Level
-	Bound time.Duration // of Bounded: how old at most
+	Bound time.Duration // the maximum staleness of a Bounded read
 	After Entry         // the session's entry; every level but eventual covers it
 	// Batch holds the reads that arrived in one message with this one. It is nil for a read that
 	// arrived alone.
@@ -30,9 +30,8 @@ type Query struct {
 	// page counts at most so many items, and fewer if that takes long. Nodes of earlier releases
 	// ignore it, and count the whole range.
 	CountStep uint32
-	// Page is the Next of an earlier page of the same query. The node that served that page
-	// continues on the same view. If it no longer has the view, the answer is Compacted; a page of
-	// another query is Invalid.
+	// Page is the Next of an earlier page of the same query. The node that served that page continues on the same view.
+	// If it no longer has the view, the response is Compacted; a page of another query is Invalid.
 	Page string
 	// LastPage says that the caller needs no more than Limit items. A page that has so many has no
 	// Next, and the node keeps no view for it. Nodes of earlier releases ignore it.
@@ -54,11 +53,11 @@ type Page struct {
 	Items    []Item
 	Leases   []Lease // only if the query asked for them
 	Count    uint64  // only if the query asked for it
-	Next     string  // the Page of the query for what follows, opaque; "" at the end
+	Next     string  // pass it as Query.Page to continue; "" on the last page
 	Revision uint64  // cp: the group's revision at the view
 	Context  Entry   // ap: the causal context of everything in the view
 	Entry    Entry   // what a session must remember of having read this
-	Deps     Deps    // and of other groups: what is shown may depend on it
+	Deps     Deps    // what a session must remember of other groups
 	// Signatures let other nodes trust Entry and Deps. Nodes add them, and replicas do not.
 	Signatures []byte `json:"-"`
 	Proof      Proof
@@ -73,15 +72,15 @@ type Page struct {
 type Item struct {
 	Key      string
 	Values   [][]byte
-	Fields   []string  // of a map: what each of Values is the value of, in byte order
-	Revision uint64    // cp: revision of the write that put it there
+	Fields   []string  // the field of a map for each of Values, in byte order
+	Revision uint64    // cp: revision of the key's last write
 	Created  uint64    // cp: revision of the write that created the key
-	Version  uint64    // cp: writes since it was created, that one included
+	Version  uint64    // cp: the number of writes to the key, 1 after its creation
 	Lease    uint64    // cp: the lease it is attached to, 0 if none
 	Siblings []Sibling // only if the query asked for them
-	// Remaining is how long each of Values will live, by the clock of the node that answers: 0
-	// without a TTL, else at least a millisecond. It is nil if no value has a TTL. On cp it is the
-	// time of the key's lease, which nodes of earlier releases leave out.
+	// Remaining is how long each of Values will live, by the clock of the node that responds: 0 without a TTL, else at
+	// least a millisecond. It is nil if no value has a TTL. On cp it is the time of the key's lease, which nodes of
+	// earlier releases leave out.
 	Remaining []time.Duration
 }
 
@@ -89,8 +88,8 @@ type Item struct {
 type Sibling struct {
 	Dot   string // the write's name: actor and number
 	Stamp uint64 // hybrid logical clock: 48 bits of milliseconds, 16 of counter
-	Field string // of a set its member, of a map the field
-	Value []byte // of a counter what is left of its actor's increments, in decimal
+	Field string // the member of a set, or the field of a map
+	Value []byte // for a counter: the sum of its actor's remaining increments, in decimal
 }
 
 // Lease deletes the attached keys together when it was not renewed for its TTL: never earlier, and
@@ -108,10 +107,10 @@ type WatchQuery struct {
 	Key    string
 	Prefix string
 	All    bool
-	// From is the first revision to return. Zero begins after the current state of the replica,
-	// once that covers After. If the group no longer has the changes of the revision, the answer is
-	// Compacted and names the oldest one; a revision of the future is Invalid. An ap group has no
-	// revisions: there 1 means everything in the log, and any other number is Invalid.
+	// From is the first revision to return. Zero begins after the current state of the replica, once that covers After.
+	// If the group no longer has the changes of the revision, the response is Compacted and names the oldest one; a
+	// revision of the future is Invalid. An ap group has no revisions: there 1 means everything in the log, and any
+	// other number is Invalid.
 	From uint64
 	// Since is the Entry of a change or a read after which the watch continues, in place of From. A
 	// replica that does not cover it waits, and then returns SessionUnreachable; one that no longer
@@ -122,21 +121,20 @@ type WatchQuery struct {
 
 // Changes is a watch in progress. It belongs to one goroutine.
 type Changes interface {
-	// Next returns the next change. On cp each revision is returned exactly once and in order, with
-	// all its events. On ap each write is returned once, in the order in which this replica has
-	// applied them. After a while without changes it returns a progress notice, which has no
-	// events: everything up to its Revision, or on ap its Entry, was returned. An error ends the
-	// watch: Unavailable, if the replica can no longer prove that it learns of changes; Compacted,
-	// if the watcher is too far behind, or the group was restored, or the replica has received a
-	// snapshot, or a DeletePrefix that overlaps the watch has removed too many keys for one change.
+	// Next returns the next change. On cp each revision is returned exactly once and in order, with all its events. On
+	// ap each write is returned once, in the order in which this replica has applied them. After a while without
+	// changes it returns a progress notice, which has no events: everything up to its Revision, or on ap its Entry, was
+	// returned. An error stops the watch: Unavailable, if the replica can no longer prove that it learns of changes;
+	// Compacted, if the watcher is too far behind, or the group was restored, or the replica has received a snapshot,
+	// or a DeletePrefix that overlaps the watch has removed too many keys for one change.
 	Next(ctx context.Context) (Change, error)
 	Close()
 }
 
 // Change holds the events of one revision, or of one write on ap, that match the watch.
 type Change struct {
-	Revision uint64  // ap: how many writes the watch has come past; it grows
-	Events   []Event // none: a notice of progress
+	Revision uint64  // ap: the number of writes that the watch has passed
+	Events   []Event // empty in a progress notice
 	// Entry is what a session must remember after this change. On ap it covers all that the watch
 	// has returned, and is the Since of a watch that continues it.
 	Entry Entry
@@ -149,14 +147,14 @@ type Change struct {
 type Event struct {
 	Key      string
 	Deleted  bool
-	Expired  bool   // deleted because its lease ended; ap: a value was, as its TTL was over
+	Expired  bool   // the key's lease expired or was revoked; ap: a value's TTL expired
 	Value    []byte // unless it was deleted; ap: if there is exactly one
 	Replaced uint64 // the revision this one replaced, 0 if the key was created
 	Version  uint64 // as in Item; 0 if it was deleted
 	Lease    uint64
 
 	Values [][]byte // ap: all that a read showed after the write, in the same order
-	Fields []string // of a map: what each of Values is the value of, as in Item
+	Fields []string // the field of a map for each of Values, as in Item
 	Dot    string   // ap: the write's name
 }
 

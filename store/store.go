@@ -12,7 +12,7 @@ import (
 type Mode uint8
 
 const (
-	CP Mode = iota + 1 // Raft: linearizable; a side without a majority refuses
+	CP Mode = iota + 1 // Raft: linearizable; the minority rejects writes
 	AP                 // causal replication: every side that holds a replica takes writes
 )
 
@@ -63,7 +63,7 @@ func ParseGroupID(s string) (GroupID, error) {
 
 // Replica is this node's copy of one group. It is safe for concurrent use.
 //
-// A call ends no later than its context. Its error is an [*Error]. A Write whose error reports
+// A call returns at the latest when its context is done. Its error is an [*Error]. A Write whose error reports
 // MaybeApplied may have been applied, or may still be.
 type Replica interface {
 	// Read reads from one consistent view of the group: at most one item for a get, a page for a
@@ -75,8 +75,8 @@ type Replica interface {
 	Watch(ctx context.Context, q WatchQuery) (Changes, error)
 	// Status returns the current state of the replica. It never blocks.
 	Status() Status
-	// Run runs the goroutines of the replica. It returns when ctx ends or the replica can no longer
-	// be trusted. Reads and writes are served while it runs.
+	// Run runs the goroutines of the replica. It returns when ctx is done or the replica can no longer be trusted.
+	// Reads and writes are served while it runs.
 	Run(ctx context.Context) error
 }
 
@@ -99,7 +99,7 @@ type Status struct {
 	Term     uint64   // cp
 	Applied  uint64   // cp: index of the last log entry in the state machine
 	Revision uint64   // cp: revision of the last write; ap: number of writes applied
-	Vector   string   // ap: the version vector, for people
+	Vector   string   // ap: the version vector, formatted for display
 	Actor    string   // ap: the name of this replica in vectors and dots, since its last start
 	Members  []string // the nodes that hold the group, in name order
 	// NonVoters are the members without a vote or, on ap, those that do not count yet.
@@ -108,28 +108,28 @@ type Status struct {
 	// Backlog is, on ap, for each other member the number of writes here that it has not confirmed.
 	// Members that were not heard since the start are missing.
 	Backlog map[string]uint64
-	// Emptied is, with durability memory, how often the end of its process has emptied this
-	// replica. Lost is the number of writes that it held and that are gone. It may be too small by
-	// the writes of one second, and becomes smaller if a member that has some of them is reached.
+	// Emptied is, with durability memory, how often a restart has emptied this replica. Lost is the number of writes
+	// that it held and that are gone. It may be too small by the writes of one second, and becomes smaller if a member
+	// that has some of them is reached.
 	Emptied, Lost uint64
 	Ready         bool   // serves reads: caught up since it joined
 	Detail        string // why it is not ready, what it waits for, or what is wrong with its clock
 }
 
-// Proof describes how an answer came about and what it is worth.
+// Proof describes how a response was produced, and what it guarantees.
 type Proof struct {
 	Node      string
 	Group     GroupID
 	Role      string
 	Term      uint64        // cp
-	Vector    string        // ap, for people
-	Asked     Level         // after the default was filled in
-	Served    Level         // what was served; below Asked only with Degraded
-	Waited    time.Duration // within the replica
+	Vector    string        // ap: the version vector, formatted for display
+	Asked     Level         // the requested level, or the keyspace's default
+	Served    Level         // the level that was served; weaker than Asked only with Degraded
+	Waited    time.Duration // the time that the call waited at the replica
 	WaitedFor string        // read index, session, acknowledgements; "" if nothing
-	Staleness time.Duration // upper bound as of the moment the node took the read: age of the last proof of freshness
-	Fresh     bool          // there is such a proof; without it Staleness means nothing
-	Degraded  bool          // a fallback that the caller wrote down was used
+	Staleness time.Duration // an upper bound on the data's age when the node received the read
+	Fresh     bool          // true if Staleness is known
+	Degraded  bool          // one of the caller's fallbacks was used
 	// Unordered reports that a call without a session gave up the order across keys, because something
 	// that its client had seen could not be reached. The level still holds for the keys of the call.
 	Unordered bool

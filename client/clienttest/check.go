@@ -35,7 +35,7 @@ func WithEndUser(ctx context.Context, name string) context.Context {
 //
 // A claim is about single calls. A race between a Get and a Put violates none, so also assert your own invariants.
 //
-// Check also fails the test, with the reason, if it cannot judge some read: see [Cluster.Violation].
+// Check also fails the test, with the reason, if it cannot check some read: see [Cluster.Violation].
 func (c *Cluster) Check(claim string, keyspaces ...string) {
 	c.t.Helper()
 	if violation := c.Violation(claim, keyspaces...); violation != "" {
@@ -44,8 +44,8 @@ func (c *Cluster) Check(claim string, keyspaces ...string) {
 }
 
 // Violation is like Check for a test that expects an anomaly. It returns the explanation of one, or "" if the claim
-// holds. If it finds none, it fails the test when no read could have violated the claim, or when it could not
-// judge one of these:
+// holds. If it finds none, it fails the test when no read could have violated the claim, or when it could not check one
+// of these:
 //
 //   - Watch, Mirror, Count, Leases, an ap counter, or a fallback of Prefer that is not a level
 //   - a read of a key after DeletePrefix, Restore, SetTTL or RemoveTTL, or after it may have expired

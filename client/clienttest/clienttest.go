@@ -10,11 +10,11 @@
 //		…
 //	}
 //
-// A [Cluster] ends with its test and leaves no goroutine behind. In real time three nodes need some
-// tenths of a second to start or stop.
+// A [Cluster] stops with its test and leaves no goroutine behind. In real time three nodes need some tenths of a second
+// to start or stop.
 //
-// Cuts apply to the links between nodes. [Cluster.Client] reaches every node, on both sides of a
-// partition. A client of [Cluster.At] reaches what that node reaches.
+// Partitions apply to the links between nodes. [Cluster.Client] reaches every node, on both sides of a partition. A
+// client of [Cluster.At] reaches what that node reaches.
 //
 // [Cluster.RunWithFaults] runs an application during random faults, and [Cluster.Check] checks its calls
 // against a claim such as "linearizable".
@@ -22,8 +22,8 @@
 // In a testing/synctest bubble a cluster runs in virtual time: waiting takes no time, and a minute
 // of three idle nodes takes one or two seconds. See [Bubble].
 //
-// A fault that cannot be made, such as one of an unknown node, fails the test. So call the methods
-// from the goroutine of the test, like those of testing.T.
+// A fault that cannot be injected, such as one of an unknown node, fails the test. So call the methods from the
+// goroutine of the test, like those of testing.T.
 package clienttest
 
 import (
@@ -81,7 +81,7 @@ type Cluster struct {
 	log    *recording.Log // nil without Config.Record
 }
 
-// Start starts a cluster that ends with the test. It returns when every node serves.
+// Start starts a cluster that stops with the test. It returns when every node serves.
 func Start(t TB, cfg Config) *Cluster {
 	t.Helper()
 	cfg.Nodes = cmp.Or(cfg.Nodes, 3)

@@ -22,9 +22,9 @@ const (
 	faultSlowDisk  = "slow-disk"
 )
 
-// Cut separates nodes: in Cut("n1|n2,n3") the two sides cannot reach each other. Every node must be
-// named once. It replaces earlier cuts. Messages between the sides get no error: they wait, as in a
-// network that drops packets, and arrive after Heal.
+// Cut creates a network partition: in Cut("n1|n2,n3") the two sides cannot reach each other. Every node must be named
+// once. It replaces earlier partitions. Messages between the sides get no error: they wait, as in a network that drops
+// packets, and arrive after Heal.
 func (c *Cluster) Cut(sides string) {
 	c.t.Helper()
 	cuts, err := link.ParsePartition(sides, c.Nodes())
@@ -35,7 +35,7 @@ func (c *Cluster) Cut(sides string) {
 	c.setRules()
 }
 
-// Isolate cuts a node off from all others, in addition to earlier cuts.
+// Isolate partitions a node from all others, in addition to earlier partitions.
 func (c *Cluster) Isolate(node string) {
 	c.t.Helper()
 	c.known(node)
@@ -103,14 +103,14 @@ func (c *Cluster) setRules() {
 	c.must(c.nodes.SetFaults(c.t.Context(), slices.Concat(c.cuts, c.slow)))
 }
 
-// Stop stops a node in order: it transfers its leaderships and answers its requests. Its disk stays
-// for Restart.
+// Stop shuts a node down gracefully: it transfers its leaderships and finishes its requests. Its disk stays for
+// Restart.
 func (c *Cluster) Stop(node string) {
 	c.t.Helper()
 	c.must(c.nodes.Stop(c.t.Context(), node))
 }
 
-// Kill ends a node like a power cut: data that was not synced to its disk is lost.
+// Kill stops a node like a power failure: data that was not synced to its disk is lost.
 func (c *Cluster) Kill(node string) {
 	c.t.Helper()
 	c.log.BeginFault(faultKill, node)
@@ -127,9 +127,8 @@ func (c *Cluster) Restart(node string) {
 	c.log.EndFaults(faultKill, node)
 }
 
-// RestartAll stops all running nodes, starts every node again with the data on its disk, and returns
-// when all serve, for which they must reach each other. For a power cut of the whole cluster, Kill
-// each node first.
+// RestartAll stops all running nodes, starts every node again with the data on its disk, and returns when all serve,
+// for which they must reach each other. For a power failure of the whole cluster, Kill each node first.
 func (c *Cluster) RestartAll() {
 	c.t.Helper()
 	ctx, cancel := c.patient()
@@ -138,8 +137,7 @@ func (c *Cluster) RestartAll() {
 	c.log.EndFaults(faultKill, "")
 }
 
-// Add adds a node to the cluster and returns its name when it serves. Earlier cuts do not apply to
-// it.
+// Add adds a node to the cluster and returns its name when it serves. Earlier partitions do not apply to it.
 func (c *Cluster) Add() string {
 	c.t.Helper()
 	ctx, cancel := c.patient()

@@ -19,7 +19,7 @@ type Keyspace struct {
 	Name       string
 	Mode       store.Mode
 	Groups     uint32           // 1 if zero
-	Replicas   uint32           // of each group; as many as there are nodes, 5 at most, if zero
+	Replicas   uint32           // replicas of each group; one per node, up to 5, if zero
 	Policy     store.Policy     // ap: LWW if zero
 	W          store.W          // ap: WLocal if zero
 	Durability store.Durability // ap: Fsync if zero
@@ -37,8 +37,8 @@ func (c *Cluster) Create(k Keyspace) *client.Keyspace {
 	return keyspace
 }
 
-// Leader returns the node that leads the key's group in a cp keyspace. It waits until there is a
-// leader. After a cut it may return the old one until that notices.
+// Leader returns the node that leads the key's group in a cp keyspace. It waits until there is a leader. After a
+// partition it may return the old one until that notices.
 func (c *Cluster) Leader(keyspace, key string) string {
 	c.t.Helper()
 	ctx, cancel := c.patient()
@@ -65,8 +65,8 @@ func (c *Cluster) Leader(keyspace, key string) string {
 	return leader
 }
 
-// Settle waits until the replicas of all running nodes are equal. During a cut, or while the test
-// goes on writing, that does not happen, and the test fails.
+// Settle waits until the replicas of all running nodes are equal. During a partition, or while the test continues
+// writing, that does not happen, and the test fails.
 func (c *Cluster) Settle() {
 	c.t.Helper()
 	c.await("all replicas to hold the same", func(ctx context.Context) string {

@@ -23,9 +23,9 @@ const (
 // step should accept errors.
 //
 // Faults come one at a time and last 2 to 4 s: first a network partition, then partitions, crashes, slow disks, and
-// links that are slow or narrow, stall at large packets, or lose their connections in a firewall.
-// Config.Seed determines them, but not the order of goroutines. All nodes must be running, and d must be at least a
-// second. When RunWithFaults returns, all steps have ended and all faults are healed.
+// links that are slow or narrow, stall at large packets, or lose their connections in a firewall. Config.Seed
+// determines them, but not the order of goroutines. All nodes must be running, and d must be at least a second. When
+// RunWithFaults returns, all steps have returned and all faults are healed.
 func (c *Cluster) RunWithFaults(d time.Duration, step func(node string, app *client.Client)) {
 	c.t.Helper()
 	c.RunWithFaultsContext(d, func(_ context.Context, node string, app *client.Client) { step(node, app) })

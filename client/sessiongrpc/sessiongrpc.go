@@ -5,11 +5,10 @@
 //	server := grpc.NewServer(grpc.UnaryInterceptor(carry.UnaryServer), grpc.StreamInterceptor(carry.StreamServer))
 //	conn, err := grpc.NewClient(target, grpc.WithUnaryInterceptor(carry.UnaryClient), grpc.WithStreamInterceptor(carry.StreamClient))
 //
-// In a handler, calls of the client with the handler's context are part of the call's session. If
-// the handler calls other services with that context and the client interceptors, their changes of
-// the session are joined. The trailer of the answer returns the session, also after an error.
-// It also returns why the session was refused ([client.Session.Err]), so that its owner can give up the
-// missing writes, as package sessionhttp does for a browser.
+// In a handler, calls of the client with the handler's context are part of the call's session. If the handler calls
+// other services with that context and the client interceptors, their changes of the session are joined. The trailer of
+// the response returns the session, even after an error. It also returns why the session was rejected
+// ([client.Session.Err]), so that its owner can give up the missing writes, as package sessionhttp does for a browser.
 //
 // A session travels as its token in the metadata dialkv-session. It is not secret and not trusted.
 // A call with a broken token, or one of another cluster, fails with InvalidArgument or
@@ -48,8 +47,7 @@ type Carrier struct{ client *client.Client }
 // New returns a Carrier for the client.
 func New(c *client.Client) *Carrier { return &Carrier{client: c} }
 
-// Reason returns the *store.Error in the error of a call, such as a refused token; nil if there is
-// none.
+// Reason returns the *store.Error in the error of a call, such as a rejected token; nil if there is none.
 func Reason(err error) *store.Error { return protocol.Carried(err) }
 
 // UnaryServer is a grpc.UnaryServerInterceptor.

@@ -13,10 +13,10 @@
 // not secret and not trusted. A request with a broken token, or one of another cluster, gets status
 // 400 before the handler.
 //
-// A browser is never stuck on its cookie. If a call is refused because the session has seen writes that
-// are unreachable or lost, the cookie of that response has given them up ([client.Client.GiveUp]), so the
-// next request goes on. After a restore the cookie is removed. A session in a header belongs to a program,
-// and stays strict: the response names the error in Dialkv-Error, and Transport joins that to the session.
+// A browser is never stuck on its cookie. If a call is rejected because the session has seen writes that are
+// unreachable or lost, the cookie of that response has given them up ([client.Client.GiveUp]), so the next request
+// continues. After a restore the cookie is removed. A session in a header belongs to a program, and stays strict: the
+// response names the error in Dialkv-Error, and Transport joins that to the session.
 //
 // A header is sent before the body. Changes after the first byte travel in a trailer of the same
 // name, which Transport reads at the end of the body. Cookies and responses with a Content-Length
@@ -36,8 +36,8 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Names of headers. Error has a store.Code if the token was the reason for status 400, or if a call in the
-// handler was refused because of the session: see [client.Session.Err]. ErrorNode is the node that refused.
+// Names of headers. Error has a store.Code if the token was the reason for status 400, or if a call in the handler was
+// rejected because of the session: see [client.Session.Err]. ErrorNode is the node that rejected.
 const (
 	Header    = "Dialkv-Session"
 	Error     = "Dialkv-Error"
