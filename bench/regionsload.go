@@ -186,7 +186,7 @@ func (r *regionRun) stopLeader(ctx context.Context) error {
 // electionsPerRound is how often loseLeader pauses the leader in each round.
 const electionsPerRound = 7
 
-// loseLeader measures elections. Their limit is the time that docs/concepts.md gives for noticing the loss and for one
+// loseLeader measures elections. Their limit is the time that docs/guarantees.md gives for noticing the loss and for one
 // campaign. A failed campaign leaves no trace in the term, so it is recognized by its duration.
 func (r *regionRun) loseLeader(ctx context.Context) error {
 	const timeout = 300 * time.Millisecond

@@ -43,10 +43,10 @@ type Watch struct {
 // q.From it begins at that revision. With a session it begins no earlier than what the session has
 // seen.
 //
-// It reads from the nearest replica that has caught up. It changes to another one when the stream
+// It reads from the nearest replica that has caught up. It fails over when the stream
 // breaks, when the replica is silent, or when it can no longer prove that it learns of changes. It
-// continues after the last change that was returned, without a gap or a duplicate. It ends with
-// ctx, or by Close.
+// continues after the last change that was returned, without a gap or a duplicate. It stops when
+// ctx is done or Close is called.
 //
 // In a keyspace with several groups the changes are ordered within each group only, and q.From is rejected, because
 // revisions belong to groups. A key, a prefix with a {tag} and InGroup select one group.

@@ -21,7 +21,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// The expected guarantees are those of the table of levels in docs/concepts.md.
+// The expected guarantees are those of the table of levels in docs/guarantees.md.
 func TestGuaranteesOfEverySetting(t *testing.T) {
 	const causal = "causal read-your-writes monotonic-reads monotonic-writes writes-follow-reads"
 	const all = "linearizable sequential fresh-reads " + causal + " bounded:2s"

@@ -56,7 +56,7 @@ func (s Setting) Check() error {
 	return nil
 }
 
-// Guarantees reports whether reads in a session satisfy the claim, as docs/concepts.md promises. Below the
+// Guarantees reports whether reads in a session satisfy the claim, as docs/guarantees.md promises. Below the
 // level strong, Sequential also needs a keyspace of one group.
 func (s Setting) Guarantees(c Claim) bool {
 	allowed, aboutStaleness := c.Bound()

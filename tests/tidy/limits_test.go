@@ -28,8 +28,10 @@ var statedLimits = map[string][]struct{ text, dir, names string }{
 	},
 	"docs/concepts.md": {
 		{"split into up to # **groups**", catalogDir, "maxGroups"},
-		{"(# in the default session)", tokenDir, "Large"},
 		{"Members and fields are UTF-8 with at most #.", "store", "MaxField"},
+	},
+	"docs/guarantees.md": {
+		{"(# in the default session)", tokenDir, "Large"},
 		{"| `lww` | # concurrent values", apStateDir, "maxSiblings"},
 		{"| `siblings` | # concurrent values, # in total", apStateDir, "maxSiblings maxSiblingBytes"},
 		{"| # members or fields, # in total", "store", "MaxFields MaxValue"},

@@ -10,7 +10,7 @@ const (
 	// evidenceFor is how long a response or a failed ping counts as evidence.
 	evidenceFor = time.Second
 	// presumedFor is how long a node is presumed reachable after the start of a request that it has responded to. It
-	// is below the grace period of 5 s in docs/concepts.md, so a later write relies on no request from before the fault.
+	// is below the grace period of 5 s in docs/guarantees.md, so a later write relies on no request from before the fault.
 	presumedFor = 4*time.Second + MaxWait
 )
 

@@ -56,7 +56,7 @@ type Config struct {
 }
 
 const (
-	// The grace periods of calls and of convergence. docs/concepts.md derives them.
+	// The grace periods of calls and of convergence. docs/guarantees.md derives them.
 	grace, convergence = 5 * time.Second, 7 * time.Second
 	// callTimeout is the default of client.Config.Timeout.
 	callTimeout = 2 * time.Second

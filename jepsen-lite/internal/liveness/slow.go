@@ -11,7 +11,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// The terms of the formula for slow hardware in docs/concepts.md.
+// The terms of the formula for slow hardware in docs/guarantees.md.
 const (
 	// allowedSyncs covers a change of the leader and a write, where each sync may wait for another one.
 	allowedSyncs   = 30

@@ -186,7 +186,7 @@ func builtIn(t *testing.T, name string) *lab.Experiment {
 
 // The page about concepts describes the levels in the same words as kvctl explain.
 func TestPagesHaveTheLevelsOfExplain(t *testing.T) {
-	checkSection(t, "concepts.md", "levels, as kvctl explain has them", levelTable())
+	checkSection(t, "guarantees.md", "levels, as kvctl explain has them", levelTable())
 }
 
 // checkSection checks that a generated section of a page has the wanted text. With -rewrite it writes

@@ -1,4 +1,4 @@
-// Package liveness checks the guarantees of docs/concepts.md on availability and convergence, for each call and each
+// Package liveness checks the guarantees of docs/guarantees.md on availability and convergence, for each call and each
 // write of the liveness phase. It derives what the cluster owes from the recorded network alone, and never from what
 // a node says about itself.
 package liveness
