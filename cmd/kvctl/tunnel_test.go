@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/reach"
 	"github.com/dialkv/dialkv/internal/sys/netdial"
@@ -26,6 +27,7 @@ type balancer struct {
 	to    []string
 	conns []net.Conn
 	turn  int
+	delay time.Duration // of each new connection
 }
 
 func newBalancer(t *testing.T, to ...string) *balancer {
@@ -56,9 +58,10 @@ func (b *balancer) reset() {
 func (b *balancer) forward(in net.Conn) {
 	defer in.Close()
 	b.mu.Lock()
-	to := b.to[b.turn%len(b.to)]
+	to, delay := b.to[b.turn%len(b.to)], b.delay
 	b.turn, b.conns = b.turn+1, append(b.conns, in)
 	b.mu.Unlock()
+	time.Sleep(delay)
 	out, err := net.Dial("tcp", to)
 	if err != nil {
 		return
@@ -106,6 +109,34 @@ func TestKvctlForwardsThroughABalancer(t *testing.T) {
 		awaitKvctl(t, seed, "put orders/k from-"+node+" --at "+node, "ok, revision")
 		awaitKvctl(t, seed, "get orders/k", "from-"+node)
 	}
+}
+
+func TestKvctlForwardsThroughASlowTunnel(t *testing.T) {
+	linktest.Long(t)
+	t.Parallel()
+	b, _ := behindBalancer(t)
+	b.mu.Lock()
+	b.delay = target.StatusTimeout * 11 / 10
+	b.mu.Unlock()
+	awaitKvctl(t, b.Addr().String(), "keyspace create carts --mode ap", "keyspace carts: ap")
+}
+
+func TestSeedThatFirstLeadsToAHungNode(t *testing.T) {
+	linktest.Large(t)
+	t.Parallel()
+	_, seeds := onSockets(t)
+	hung, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hung.Close()
+	for range polls(t) {
+		b := newBalancer(t, hung.Addr().String(), strings.Split(seeds, ",")[0])
+		if _, err = openClient(t, client.Config{Seeds: []string{b.Addr().String()}}).Topology(t.Context()); err == nil {
+			return
+		}
+	}
+	t.Fatal(err)
 }
 
 func TestPartitionedClientDoesNotForward(t *testing.T) {

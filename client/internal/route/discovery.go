@@ -108,7 +108,7 @@ func (d *Discovery) Fetch(ctx context.Context, keyspace string) (err error) {
 	nodes, seeds := d.endpoints()
 	for range rounds {
 		nodes = r.run(ctx, nodes)
-		seeds = r.run(ctx, seeds)
+		seeds = d.pool.WithSpare(r.run(ctx, seeds))
 	}
 	if r.err == nil {
 		d.pool.CloseSeeds()

@@ -25,7 +25,10 @@ import (
 )
 
 // Endpoint is either the name of a node, whose address may change, or the address of a seed.
-type Endpoint struct{ Node, Seed string }
+type Endpoint struct {
+	Node, Seed string
+	Spare      bool // a second connection to the seed
+}
 
 func (e Endpoint) String() string { return e.Node + e.Seed }
 
@@ -120,6 +123,14 @@ func (p *Pool) Identify(seed Endpoint, node string) {
 	if old != nil {
 		_ = old.Close() // fails only if it was closed before
 	}
+}
+
+// WithSpare adds a second connection to the first seed, because a name or a load balancer may then lead to another node.
+func (p *Pool) WithSpare(seeds []Endpoint) []Endpoint {
+	if len(seeds) == 0 || !p.cfg.Sockets {
+		return seeds
+	}
+	return append(seeds, Endpoint{Seed: seeds[0].Seed, Spare: true})
 }
 
 // CloseSeeds closes the connections to seeds that Identify has not given to a node. They must not be in use.

@@ -53,6 +53,9 @@ func (d *Dialer) Prepare() bool {
 	return false
 }
 
+// Forwards reports whether new connections go through the seeds.
+func (d *Dialer) Forwards() bool { return d.forwarding.Load() }
+
 // Dial connects to a node or, if node is empty, to a seed. The caller adds TLS.
 func (d *Dialer) Dial(ctx context.Context, node, addr string) (net.Conn, error) {
 	mayForward := node != "" && addr != "" && d.Prepare()

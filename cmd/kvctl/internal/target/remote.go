@@ -74,6 +74,11 @@ func openRemote(ctx context.Context, r *remote) (_ *remote, err error) {
 			return nil, fmt.Errorf("node %s at %s: %w", n.Name, n.Addr, err)
 		}
 	}
+	if r.dialer.Forwards() { // such a dial can take all of StatusTimeout too; calls report its error
+		ctx, cancel := context.WithTimeout(ctx, 2*StatusTimeout)
+		defer cancel()
+		clusterstate.Each(t.Nodes, func(_ int, n shard.Node) { _ = protocol.Connect(ctx, r.conns[n.Name]) })
+	}
 	return r, nil
 }
 
