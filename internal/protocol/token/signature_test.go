@@ -89,3 +89,16 @@ func TestSignaturesNeverOverflowACookie(t *testing.T) {
 		}
 	}
 }
+
+// The revisions of a migrated or restored keyspace take eight bytes.
+func TestFullTokenWithReadsAndWritesFitsIntoACookie(t *testing.T) {
+	for _, n := range []uint64{1, 1 << 20, 1 << 30, 1 << 51} {
+		tok := Token{Cluster: strings.Repeat("0", 32), Epoch: 1}
+		for shard := uint32(128); tok.Size().Bytes <= Full; shard++ {
+			if length := len(tok.String()); length > 3400 {
+				t.Fatalf("%d groups at revision %d take %d characters", tok.Size().Groups, n, length)
+			}
+			tok.raise(progress{group: store.GroupID{Keyspace: 2, Shard: shard}, id: 1, read: n, write: n})
+		}
+	}
+}

@@ -62,7 +62,8 @@ func (t *Token) Size() (s Size) {
 		s.Groups++
 		s.Bytes += 4
 		for _, m := range list {
-			s.Bytes += 8 + uvarintBytes(m.dependency().N)
+			// A token also has the smaller number. A cookie has room for only three quarters of a long one.
+			s.Bytes += 8 + uvarintBytes(m.dependency().N) + uvarintBytes(min(m.read, m.write))/4
 		}
 	}
 	return s
