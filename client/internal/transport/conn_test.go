@@ -447,7 +447,7 @@ func TestNothingRunsAfterClose(t *testing.T) {
 
 type unsigned struct{ rpc.Sessions }
 
-func (unsigned) Sign(store.GroupID, store.Entry, store.Deps, token.Token) []byte { return nil }
+func (unsigned) Sign(store.GroupID, store.Entry, token.Entries, token.Token) []byte { return nil }
 
 func TestLargeCallsUseTheFirstConnectionIfThereIsNoSecond(t *testing.T) {
 	onLine(t, func(t *testing.T, l *line) {
