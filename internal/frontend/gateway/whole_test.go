@@ -237,4 +237,4 @@ func TestWatchThatCannotEnterSaysSo(t *testing.T) {
 
 type unsigned struct{ rpc.Sessions }
 
-func (unsigned) Sign(store.GroupID, store.Entry, store.Deps, token.Token) []byte { return nil }
+func (unsigned) Sign(store.GroupID, store.Entry, token.Entries, token.Token) []byte { return nil }
