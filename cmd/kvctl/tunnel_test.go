@@ -39,7 +39,9 @@ func newBalancer(t *testing.T, to ...string) *balancer {
 	t.Cleanup(func() { _ = l.Close(); b.reset() })
 	go func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-			go b.forward(c)
+			b.mu.Lock()
+			time.AfterFunc(b.delay, func() { b.forward(c) })
+			b.mu.Unlock()
 		}
 	}()
 	return b
@@ -58,10 +60,9 @@ func (b *balancer) reset() {
 func (b *balancer) forward(in net.Conn) {
 	defer in.Close()
 	b.mu.Lock()
-	to, delay := b.to[b.turn%len(b.to)], b.delay
+	to := b.to[b.turn%len(b.to)]
 	b.turn, b.conns = b.turn+1, append(b.conns, in)
 	b.mu.Unlock()
-	time.Sleep(delay)
 	out, err := net.Dial("tcp", to)
 	if err != nil {
 		return
