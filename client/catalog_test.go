@@ -90,9 +90,9 @@ func TestKeyspaceIsCreatedDuringAPartition(t *testing.T) {
 // A keyspace of which most replicas are on nodes that are down exists, and does not serve.
 func TestKeyspaceThatDoesNotServeIsReported(t *testing.T) {
 	whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
-		must(t, m.Kill(t.Context(), "n1"))
-		c := join(t, m, "")
-		_, err := c.CreateKeyspace(t.Context(), client.KeyspaceConfig{Name: "orders", Mode: store.CP, Replicas: 1})
+		// Placement avoids a node that is down, so n1 is unreachable only for the client.
+		c, _ := clientUnder(t, m, []link.Rule{{From: link.Client, To: "n1", Action: link.Hole}})
+		_, err := c.CreateKeyspace(t.Context(), client.KeyspaceConfig{Name: "orders", Mode: store.CP, Groups: 3, Replicas: 1})
 		wantCode(t, err, store.NotReplicated)
 		list, err := c.Keyspaces(t.Context())
 		must(t, err)

@@ -182,7 +182,9 @@ func (b *bench) open(ctx context.Context, c Cluster) error {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--near: there is no node %.60q", b.Near), Try: "kvctl node list"}
 	}
 	for i := range min(connections, b.Clients) {
-		cfg.Observe, cfg.Observe.Forwarding = b.breakers.observe(i+1), cfg.Observe.Forwarding
+		observe := b.breakers.observe(i + 1)
+		observe.Forwarding = cfg.Observe.Forwarding
+		cfg.Observe = observe
 		if b.load.read < 100 { // without writes no read is stale
 			cfg.SampleStaleness, cfg.Observe.Staleness = b.Sample, b.samples.add
 		}

@@ -72,7 +72,8 @@ func (j *job) plan(ctx context.Context) (*kvpb.MigrationPlan, error) {
 		return nil, err
 	}
 	if j.source.Mode == store.CP && j.target.Mode == store.AP {
-		const apValueBytes = 30                                                                                         // for its dot and its stamp
+		// Each ap value also has a dot and a stamp.
+		const apValueBytes = 30
 		keys, _ := j.cfg.Client.Keyspace(j.source.Name).Count(ctx, store.Query{}, client.In(j.cfg.Client.NewSession())) // 0 if it takes too long
 		state.size += apValueBytes * keys
 	}
