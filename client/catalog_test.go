@@ -90,8 +90,8 @@ func TestKeyspaceIsCreatedDuringAPartition(t *testing.T) {
 // A keyspace of which most replicas are on nodes that are down exists, and does not serve.
 func TestKeyspaceThatDoesNotServeIsReported(t *testing.T) {
 	whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
-		// Placement avoids a node that is down, so n1 is unreachable only for the client.
-		c, _ := clientUnder(t, m, []link.Rule{{From: link.Client, To: "n1", Action: link.Hole}})
+		// Placement avoids a node that is down, so n3 is unreachable only for the client.
+		c, _ := clientUnder(t, m, []link.Rule{{From: link.Client, To: "n3", Action: link.Hole}})
 		_, err := c.CreateKeyspace(t.Context(), client.KeyspaceConfig{Name: "orders", Mode: store.CP, Groups: 3, Replicas: 1})
 		wantCode(t, err, store.NotReplicated)
 		list, err := c.Keyspaces(t.Context())
