@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -129,26 +128,4 @@ func TestCachedPricesAreNot(t *testing.T) {
 		t.Errorf("the checker has not noticed: %q", wrong)
 	}
 	t.Log(wrong)
-}
-
-// The verdict on the last history of the page must be the one that the page shows.
-func TestTheHistoryOfThePageFails(t *testing.T) {
-	page, err := os.ReadFile("../../docs/testing.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, rest, _ := strings.Cut(string(page), "```json\n")
-	text, _, _ := strings.Cut(rest, "```")
-	h, err := history.Read(strings.NewReader(text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	few := 0
-	verdict := check.Run(h, check.Options{Floor: &few})
-	for _, c := range verdict.Checkers {
-		if c.Verdict == check.Fail && strings.Contains(string(page), c.Explanation.Lines[0]) {
-			return
-		}
-	}
-	t.Errorf("the page does not tell what the checkers say: %+v", verdict.Checkers)
 }

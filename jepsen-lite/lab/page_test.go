@@ -95,9 +95,14 @@ func functionTable(t *testing.T) string {
 		says, _, _ := strings.Cut(p.Description, " Returns those of the following fields")
 		fmt.Fprintf(&out, "| `%s` | %s | %s |\n", p.Properties.Func.Const, says, strings.Join(args, " "))
 	}
-	out.WriteString("\n| argument | value | functions |\n|---|---|---|\n")
-	for _, meaning := range slices.Sorted(maps.Keys(meanings)) {
-		fmt.Fprintf(&out, "| %s | %s |\n", meaning, strings.Join(meanings[meaning], " "))
+	out.WriteString("\n| argument | value |\n|---|---|\n")
+	rows := slices.Sorted(maps.Keys(meanings))
+	for _, row := range rows {
+		name, meaning, _ := strings.Cut(row, " | ")
+		if slices.ContainsFunc(rows, func(other string) bool { return other != row && strings.HasPrefix(other, name) }) {
+			name += " of " + strings.Join(meanings[row], " ")
+		}
+		fmt.Fprintf(&out, "| %s | %s |\n", name, meaning)
 	}
 	return out.String() + "\n"
 }

@@ -37,7 +37,7 @@ var levelTexts = map[store.Level]levelText{
 		Allows:      "none on a single key",
 		CP:          "any replica: it gets a read index, which a majority of the voters confirms after the read began, and waits until it has applied that index",
 		CPPartition: "the majority serves; the minority returns Unavailable at the deadline, never a stale value",
-		AP:          "rejected at once: LevelUnsupported", APPartition: "the same",
+		AP:          "rejected at once: LevelUnsupported", APPartition: "rejected at once: LevelUnsupported",
 		Cost: "a round trip to a majority, shared by all reads that are waiting when it begins; on a follower one more round trip, to the leader",
 		Show: "kvctl get orders/k --level strong --explain",
 	},
@@ -48,7 +48,7 @@ var levelTexts = map[store.Level]levelText{
 		CPPartition: "the majority serves; the minority returns Unavailable at the deadline",
 		AP:          "the merged values of a majority of the members, with every w=majority write that was acknowledged before the read began; scans are rejected",
 		APPartition: "the side with a majority serves; the others return Unavailable at the deadline",
-		Cost:        "the same as strong on cp; on ap a round trip to the nearest members that form a majority",
+		Cost:        "a round trip to the nearest members that form a majority; on a cp follower one more round trip, to the leader",
 		Show:        "kvctl get orders/k --level quorum --explain",
 	},
 	store.Causal: {

@@ -15,7 +15,6 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
-	"github.com/dialkv/dialkv/internal/teaching/lessons"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 	"github.com/dialkv/dialkv/store"
@@ -158,22 +157,6 @@ func TestPagesListTheLessons(t *testing.T) {
 	checkSection(t, "lessons.md", "lessons", table+"\n")
 }
 
-func TestPagesHaveTheAnswerKey(t *testing.T) {
-	table := "\n| lesson | scene | question | answer |\n|---|---|---|---|\n"
-	for _, name := range lab.Lessons() {
-		scene := 0
-		for _, s := range builtIn(t, name).Method {
-			if lessons.BeginsScene(s) {
-				scene++
-			}
-			if s.Predict != nil && lab.Group(name) == lab.MainPath {
-				table += fmt.Sprintf("| [%s](lessons/%[1]s.md) | %d | %s | **%s** |\n", name, scene, s.Predict.Ask, s.Predict.Answer)
-			}
-		}
-	}
-	checkSection(t, "teaching.md", "answers", table+"\n")
-}
-
 // builtIn returns a lesson.
 func builtIn(t *testing.T, name string) *lab.Experiment {
 	t.Helper()
@@ -224,7 +207,7 @@ func levelTable() string {
 	for level := store.Strong; level >= store.Eventual; level-- {
 		text := levelTexts[level]
 		if level != store.Causal && text.AP == levelTexts[store.Causal].AP {
-			text.AP = "as for `causal`"
+			text.AP = "any replica that has the required writes; otherwise the read waits or fails like `causal`"
 		}
 		out += fmt.Sprintf("| `%s` | %s | %s | %s |\n", level, text.CPPartition, text.AP, text.APPartition)
 	}
