@@ -129,13 +129,6 @@ func (l *ConnLimit) release(c *LimitedConn) {
 	}
 }
 
-// count returns how many connections count toward the limit.
-func (l *ConnLimit) count() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return len(l.open)
-}
-
 // Read notes that the connection is in use.
 func (c *LimitedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)

@@ -208,3 +208,10 @@ func TestLimitsShareABudget(t *testing.T) {
 		t.Error("a connection that is closed twice makes room for two")
 	}
 }
+
+// count returns how many connections count toward the limit.
+func (l *ConnLimit) count() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.open)
+}

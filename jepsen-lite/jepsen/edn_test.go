@@ -173,3 +173,15 @@ func assertLinesAccountedFor(t *testing.T, h *History, text string) {
 		t.Fatalf("%d events and %v in %d lines", events, h.skipped, lines)
 	}
 }
+
+// get returns the value of a keyword in a map, or an absent element.
+func (e element) get(keyword string) element {
+	for rest := e.contents(); rest != "" && e.kind == mapping; {
+		var key, value string
+		key, rest = cutItem(rest)
+		if value, rest = cutItem(rest); key == keyword {
+			return elementOf(value)
+		}
+	}
+	return element{}
+}

@@ -98,18 +98,6 @@ func (e element) texts() iter.Seq[string] {
 	}
 }
 
-// get returns the value of a keyword in a map, or an absent element.
-func (e element) get(keyword string) element {
-	for rest := e.contents(); rest != "" && e.kind == mapping; {
-		var key, value string
-		key, rest = cutItem(rest)
-		if value, rest = cutItem(rest); key == keyword {
-			return elementOf(value)
-		}
-	}
-	return element{}
-}
-
 // asPair returns the items of a list or vector that has exactly two.
 func (e element) asPair() (first, second element, ok bool) {
 	if !e.isVector() {

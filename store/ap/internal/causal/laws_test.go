@@ -299,3 +299,6 @@ func TestMergeIsWhatBothLogsWouldGive(t *testing.T) {
 		}
 	})
 }
+
+// Of returns the context of a writer that has read nothing but its own write d.
+func Of(d Dot) Context { return Context{Seen: VectorOf(d), Exact: true} }

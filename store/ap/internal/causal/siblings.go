@@ -103,9 +103,6 @@ type Context struct {
 	Exact  bool      // Seen holds single dots, without the writes before them
 }
 
-// Of returns the context of a writer that has read nothing but its own write d.
-func Of(d Dot) Context { return Context{Seen: VectorOf(d), Exact: true} }
-
 // Covers reports whether the writer has read the write d.
 func (c Context) Covers(d Dot) bool {
 	if c.Exact {
@@ -127,7 +124,7 @@ func (c Context) Dots() []Dot {
 	return dots
 }
 
-// Wrote returns the dots of the context Of(d).
+// Wrote returns the dots of a writer that has read nothing but its own write d.
 func Wrote(d Dot) []Dot { return []Dot{exactly, d} }
 
 // ContextOf decodes the result of Dots.
