@@ -65,16 +65,19 @@ func (s *Service) newJob(ctx context.Context, r *kvpb.MigrateRequest) (_ *job, e
 
 // plan checks that the source can be migrated now, and estimates the space that this takes.
 func (j *job) plan(ctx context.Context) (*kvpb.MigrationPlan, error) {
-	ctx, cancel := withPatience(ctx, confirmWait)
+	limited, cancel := withPatience(ctx, confirmWait)
 	defer cancel()
-	state, err := j.confirmSource(ctx)
+	state, err := j.confirmSource(limited)
 	if err != nil {
 		return nil, err
 	}
 	if j.source.Mode == store.CP && j.target.Mode == store.AP {
-		// Each ap value also has a dot and a stamp.
+		// Each ap value also has a dot and a stamp. The node counts with its own permissions, and each page has a timeout.
 		const apValueBytes = 30
-		keys, _ := j.cfg.Client.Keyspace(j.source.Name).Count(ctx, store.Query{}, client.In(j.cfg.Client.NewSession())) // 0 if it takes too long
+		keys, err := j.cfg.Client.Keyspace(j.source.Name).Count(protocol.WithoutUser(ctx), store.Query{}, client.In(j.cfg.Client.NewSession()))
+		if err != nil {
+			return nil, &store.Error{Code: store.Unavailable, Msg: "cannot count the keys to estimate their size on ap", Try: "kvctl doctor", Cause: err}
+		}
 		state.size += apValueBytes * keys
 	}
 	j.target.FirstRevision = firstRevision(max(state.revision, j.source.FirstRevision), j.cfg.Catalog.Clock())
