@@ -100,6 +100,28 @@ func (t *Token) unpack() {
 	})
 }
 
+// Only returns the part of the token that a read of one group needs: the entries of the group and of the catalog,
+// and what was given up, so that the answer does not bring it back. The result must not be changed.
+func (t *Token) Only(group store.GroupID) *Token {
+	other := func(m progress) bool { return m.group != group && m.group != store.CatalogGroup }
+	if !slices.ContainsFunc(t.seen, other) {
+		return t
+	}
+	part := &Token{Cluster: t.Cluster, Epoch: t.Epoch, givenUp: t.givenUp}
+	for _, m := range t.seen {
+		if !other(m) {
+			part.seen = append(part.seen, m)
+		}
+	}
+	return part
+}
+
+// Spilled returns only the mark and the receipts.
+func (t *Token) Spilled() Deps {
+	end, _ := t.seen.search(signatureGroup, 0) // it follows the catalog's group
+	return unpack(t.seen[:end].entries(anyGroup))
+}
+
 // Entries returns the entry that a replica of the catalog holds once it has reached the mark.
 func (m Mark) Entries() Entries {
 	if m.Empty() {

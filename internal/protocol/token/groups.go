@@ -23,22 +23,6 @@ func (t *Token) Clone() Token {
 	return u
 }
 
-// Only returns the part of the token that a read of one group needs: the entries of the group and of the catalog,
-// and what was given up, so that the answer does not bring it back. The result must not be changed.
-func (t *Token) Only(group store.GroupID) *Token {
-	other := func(m progress) bool { return m.group != group && m.group != store.CatalogGroup }
-	if !slices.ContainsFunc(t.seen, other) {
-		return t
-	}
-	part := &Token{Cluster: t.Cluster, Epoch: t.Epoch, givenUp: t.givenUp}
-	for _, m := range t.seen {
-		if !other(m) {
-			part.seen = append(part.seen, m)
-		}
-	}
-	return part
-}
-
 // entries returns the components of the groups for which keep returns true.
 func (v vector) entries(keep func(store.GroupID) bool) (d Entries) {
 	for i, m := range v {
@@ -63,12 +47,6 @@ func (t *Token) All() Deps { return unpack(t.seen.entries(anyGroup)) }
 // Others is All without the entry of one group.
 func (t *Token) Others(group store.GroupID) Deps {
 	return unpack(t.seen.entries(func(g store.GroupID) bool { return g != group }))
-}
-
-// Spilled returns only the mark and the receipts.
-func (t *Token) Spilled() Deps {
-	end, _ := t.seen.search(signatureGroup, 0) // it follows the catalog's group
-	return unpack(t.seen[:end].entries(anyGroup))
 }
 
 // GivenUp returns the writes that the session has given up.

@@ -74,8 +74,8 @@ func (s *Service) isCrowded(d token.Entries) bool {
 	return d.Size().Exceeds(token.Large, s.cfg.Catalog.Version().Allows(clusterversion.ManyGroupDeps))
 }
 
-// Shorten returns the dependencies of a response without those that are settled or in the floor. Otherwise a session
-// would learn again what it has just dropped. It gives a mark to no session that can do without.
+// Shorten reduces the dependencies of a response, so that they do not refill a shortened session. It drops settled entries.
+// If the session (marked) or d already has a mark, or if d is still large, it also replaces the entries in the floor by a mark.
 func (s *Service) Shorten(d token.Deps, marked bool) token.Deps {
 	_, settled := s.deps.progress()
 	if d.Entries = d.Entries.Beyond(settled); marked || !d.Mark.Empty() || s.isCrowded(d.Entries) {
@@ -288,8 +288,9 @@ func (s *Service) tidy(ctx context.Context) error {
 	}
 }
 
-// relieveCrowded drops what is settled or in the floor from the groups that this node can write to, if they are crowded or
-// have a mark. For those that would stay crowded, it makes one write to the floor. After an error the next round tries again.
+// relieveCrowded shortens the dependencies of this node's ap replicas and cp leaders. It selects the groups that are
+// crowded, or that have a mark and many entries in the floor. They drop the entries that are settled or in the floor. If
+// that is not enough, a single catalog write adds the rest to the floor. After an error, the next call tries again.
 func (s *Service) relieveCrowded(ctx context.Context) {
 	crowded := make(map[store.GroupID]replicas.Replica)
 	var all []token.Entries
