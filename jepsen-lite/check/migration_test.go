@@ -1,6 +1,8 @@
 package check
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
@@ -76,5 +78,60 @@ func TestReadOnlyKeyspaceAcknowledgesNoWrite(t *testing.T) {
 		{"another keyspace", readOnly("other") + "a 11-12 put x 1", pass},
 		{"renewed lease", readOnly("ks") + "a 11-12 lease-keepalive - lease=1", pass},
 		{"revoked lease", readOnly("ks") + "a 11-12 lease-revoke - lease=1", fail},
+	})
+}
+
+func TestAPScanAcrossAMigration(t *testing.T) {
+	const writes = `
+		a 1-2 put x 1 dot=A:1 group=7/0 served_by=n1
+		a 3-4 put x 2 dot=A:2 group=7/0 served_by=n1
+		b 11-12 put y 3 dot=B:1 group=8/0 served_by=n2
+		`
+	scan := func(group, vector string, items ...string) string {
+		for i, item := range items {
+			f := strings.Fields(item)
+			items[i] = fmt.Sprintf(`{"key":%q,"value":%q,"siblings":[{"value":%[2]q,"dot":%q}]}`, f[0], f[1], f[2])
+		}
+		return writes + fmt.Sprintf(`c 5-20 scan - group=%s answer{"vectors":[%q],"items":[%s]}`, group, vector, strings.Join(items, ","))
+	}
+	lose := func(node string) string { return "\nks line 6 " + `{"type":"loss","nodes":["` + node + `"]}` }
+	runSetbackCases(t, []setbackCase{
+		{"a copy has a new dot", "lww", "scan", scan("8/0", "B:1,C:1", "x 2 C:1", "y 3 B:1"), Pass, ""},
+		{"a later write has a new dot", "lww", "scan", scan("8/0", "B:1,C:2", "x 2 C:1", "y 3 C:2"), Fail, "its write is B:1"},
+		{"the old group shows a new dot", "lww", "scan", scan("7/0", "A:2", "x 2 C:1"), Fail, "its write is A:2"},
+		{"the copy is missing", "lww", "scan", scan("8/0", "C:1"), Fail, "does not show 2"},
+		{"the copy is stale", "lww", "scan", scan("8/0", "C:1", "x 1 C:1"), Fail, "superseded"},
+		{"a later write is beyond the vector", "lww", "scan", scan("8/0", "C:1", "x 2 C:1", "y 3 B:1"), Fail, "not in its view"},
+		{"the node of the write was lost", "lww", "scan", scan("8/0", "C:1") + lose("n1"), Pass, ""},
+		{"another node was lost", "lww", "scan", scan("8/0", "C:1") + lose("n3"), Fail, "does not show 2"},
+	})
+}
+
+func TestRestoreOfAMigratedKeyspace(t *testing.T) {
+	// The backup has two groups. The keyspace has more of them before and after it.
+	cp := `a 1-2 put x 1 rev=1 group=6/3
+		a 4-5 put x 2 rev=11 group=7/0
+		a 6-7 get x 2 rev=11 group=8/1
+		a 8-9 put y 3 rev=50 group=8/2` + restoreLine(`"new_id":9,"migrates":true,"saved":{"since":2,"until":3,"id":7},`+
+		`"groups":[{"shard":0,"kept":10,"next":100},{"shard":1,"kept":20,"next":100}]`)
+	ap := `a 1-2 put x 1 group=7/0
+		a 4-5 put x 2 group=8/3` + restoreLine(`"mode":"ap","new_id":9,"migrates":true,"groups":[{"shard":0,"values":[{"key":"x","value":"1"}]}]`)
+	dump := func(seq int, node, group, key string) string {
+		const row = `ks line %d {"type":"dump","node":%q,"keyspace":"ks","group":%q,"key":%q,"siblings":[{"dot":"A:1","value":"1"}]}`
+		return fmt.Sprintf(row+"\n", seq, node, group, key)
+	}
+	moved := ap + "b 21-22 put y 1 group=10/0\n" + dump(30, "n1", "0", "y")
+	runSetbackCases(t, []setbackCase{
+		{"another group holds an ap key", "lww", "restore", moved + dump(31, "n1", "1", "x"), Pass, ""},
+		{"no group holds it", "lww", "restore", moved + dump(31, "n1", "1", "z"), Fail, "n1 lacks"},
+		{"a replica of its group lacks it", "lww", "restore", moved + dump(31, "n1", "1", "x") + dump(32, "n2", "1", "z"), Fail, "n2 lacks"},
+		{"a saved write is kept", "cp", "linearizable", cp + `a 21-22 get x 1 rev=1 group=9/0`, Pass, ""},
+		{"the next migration keeps it", "cp", "linearizable", cp + `a 21-22 get x 1 rev=1 group=10/5`, Pass, ""},
+		{"the next migration loses it", "cp", "linearizable", cp + `a 21-22 get x nil rev=200 group=10/5`, Fail, "ks/x"},
+		{"a write after the backup remains", "cp", "linearizable", cp + `a 21-22 get x 2 rev=11 group=9/0`, Fail, "ks/x"},
+		{"a write of a later layout remains", "cp", "linearizable", cp + `a 21-22 get y 3 rev=50 group=9/1`, Fail, "ks/y"},
+		{"a fencing token is reused", "cp", "restore", cp + `a 21-22 lock l fence=50 group=10/5`, Fail, " 50"},
+		{"an ap value is kept", "lww", "restore", ap + `b 21-22 get x 1 group=10/5`, Pass, ""},
+		{"an ap value is lost", "lww", "restore", ap + `b 21-22 get x nil group=10/5`, Fail, "was restored"},
 	})
 }

@@ -14,6 +14,8 @@ type Restore struct {
 	Mode string `json:"mode,omitempty"`
 	// NewID is the ID of the keyspace, if the command has replaced a keyspace with a lower one.
 	NewID uint64 `json:"new_id,omitempty"`
+	// Migrates means that the keyspace may be resharded during the run. The restore must not be Partial.
+	Migrates bool `json:"migrates,omitempty"`
 	// Groups has every group of the keyspace, or with Partial those that were set back. It is empty if the
 	// outcome of the command is unknown.
 	Groups  []RestoredGroup `json:"groups,omitempty"`

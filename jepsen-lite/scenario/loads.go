@@ -23,10 +23,12 @@ const journalSuffix = "-journal"
 
 // loads returns the configuration of each workload, without its keyspaces.
 func (o Options) loads() []workload.Config {
+	o.Load.Migrates = o.migrates() && o.Load.AllowsResharding()
 	loads := []workload.Config{o.Load}
 	add := func(name string) {
 		next := o.Load
 		next.Workload, next.Watches, next.ProcessOffset, next.Setting = name, 0, len(loads)*besideProcesses, nil
+		next.Migrates = o.migrates() && next.AllowsResharding()
 		loads = append(loads, next)
 	}
 	if o.Beside != "" {
@@ -34,10 +36,6 @@ func (o Options) loads() []workload.Config {
 	}
 	if o.migrates() {
 		add(workload.Journal)
-		replaces := slices.Contains(o.Events, "restore") || slices.Contains(o.Events, "delete")
-		for i := range loads { // see "Migration events" in DESIGN.md
-			loads[i].Migrates = loads[i].AllowsResharding() && (!replaces || i != len(loads)-2)
-		}
 	}
 	return loads
 }

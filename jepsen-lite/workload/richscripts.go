@@ -180,6 +180,9 @@ func (c *counters) next() step {
 	return step{kind: history.Incr, space: c.space, key: key, delta: int64(1 + c.rng.IntN(3))}
 }
 
+// avoidsLeases reports whether clients now release locks and renew no leases, because these prevent a migration.
+func (a *scriptBase) avoidsLeases() bool { return a.migrates && time.Now().Unix()%10 >= 6 }
+
 // lockers takes locks, writes with their fences, and releases them. Occasionally it writes with the
 // fence of a lock that it held before, as a client does that was paused and has not noticed the
 // loss of its lock.
@@ -195,10 +198,12 @@ func (l *lockers) next() step {
 	switch {
 	case l.held == nil && len(l.old) > 0 && n < 25:
 		return l.guarded(l.old[l.rng.IntN(len(l.old))])
+	case l.held == nil && l.avoidsLeases():
+		return l.get(l.keys.pick(), store.Strong)
 	case l.held == nil:
 		l.name = fmt.Sprintf("%s%d", l.keys.prefix, l.rng.IntN(locks))
-		return step{kind: history.Lock, space: l.space, key: l.name, ttl: lockTTL}
-	case n < 20:
+		return step{kind: history.Lock, space: l.space, key: l.name, ttl: lockTTL, migrates: l.migrates}
+	case n < 20 || l.avoidsLeases():
 		held := l.held
 		l.forget()
 		return step{kind: history.Unlock, space: l.space, key: l.name, heldLock: held}
@@ -257,7 +262,7 @@ func (m *leasedKeys) next() step {
 	case n < 27:
 		s, _ := m.remove(key)
 		return s
-	case n < 35 && lease > 0:
+	case n < 35 && lease > 0 && !m.avoidsLeases():
 		return step{kind: history.KeepAlive, space: m.space, key: key, lease: lease}
 	case n < 37 && lease > 0:
 		delete(m.leases, key)

@@ -129,6 +129,12 @@ func (s step) lock(ctx context.Context, k *client.Keyspace, opts []client.Option
 		return a, observation{}
 	}
 	a.Fence, a.Group = l.Fence().Revision, groupName(s.space, s.space.Shard(s.key))
+	if s.migrates { // only a response names the current group
+		page, err := k.Read(ctx, store.Query{Key: l.Fence().Key, Level: store.Eventual}, opts...)
+		if a.Group = page.Proof.Group.String(); err != nil {
+			a = history.Answer{Outcome: store.Unclear, Code: store.Unknown}
+		}
+	}
 	return a, observation{lock: l}
 }
 

@@ -32,7 +32,8 @@ type step struct {
 	covers *observation  // ap: the read that this write covers
 	blind  bool          // siblings: write without covering any value
 
-	anyMode bool // the request must be valid on cp and on ap
+	anyMode  bool // the request must be valid on cp and on ap
+	migrates bool // of a lock: see Config
 
 	delta    int64         // of an incr
 	txn      *store.Txn    // of a txn

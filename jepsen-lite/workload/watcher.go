@@ -143,8 +143,12 @@ func (w *watcher) read(ctx context.Context, c *client.Client) error {
 // changes that are still in transit. It reports whether the watch ended without an error.
 func (w *watcher) watchOnce(ctx context.Context, c *client.Client, last bool) bool {
 	id := w.invokeAt("", w.call())
-	err := w.follow(ctx, c, last, func(change client.Change) { w.recordChange(id, change) }, w.only...)
+	var group string // of the last change
+	err := w.follow(ctx, c, last, func(change client.Change) { w.recordChange(id, change); group = change.Group.String() }, w.only...)
 	a := answer(store.Proof{}, err)
+	if w.migrates {
+		a.Group = group
+	}
 	w.lost = w.losesPosition(a.Code)
 	w.complete(id, a)
 	return err == nil

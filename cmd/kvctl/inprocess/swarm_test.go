@@ -89,6 +89,16 @@ func TestOperatorWorksAmongFaults(t *testing.T) {
 	}
 }
 
+func TestMigrationsWithRestoresAndLostDisks(t *testing.T) {
+	linktest.Long(t)
+	for _, workloads := range []string{"-w watch --beside ttl", "-w lock --beside ap-scan"} {
+		flags := workloads + " --nodes 3 --nemesis wipe --events reshard,convert,restore --time 15s --rate 40 --latency 2ms --seed 101"
+		if v := judge(t, flags, t.Output()).Verdict; v != check.Pass {
+			t.Errorf("%s: verdict %s", workloads, v)
+		}
+	}
+}
+
 func TestRunEndsWithLivenessPhase(t *testing.T) {
 	linktest.Bulk(t)
 	outcome := judge(t, "-w causal --groups 2 --nodes 3 --nemesis none --time 3s --rate 150 --liveness --seed 1", t.Output())

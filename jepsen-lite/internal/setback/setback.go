@@ -35,13 +35,14 @@ type Recorder struct {
 	cluster   Cluster
 	rec       *history.Recorder
 	keyspaces []string
+	migrating []string // the keyspaces that may be resharded
 
 	deleting sync.Map // has the names of the keyspaces whose deletion has begun, and that have not come back
 }
 
 // New returns a recorder for the named keyspaces.
-func New(cluster Cluster, rec *history.Recorder, keyspaces []string) *Recorder {
-	return &Recorder{cluster: cluster, rec: rec, keyspaces: keyspaces}
+func New(cluster Cluster, rec *history.Recorder, keyspaces []string, migrating ...string) *Recorder {
+	return &Recorder{cluster: cluster, rec: rec, keyspaces: keyspaces, migrating: migrating}
 }
 
 // Setback is a command that has begun. If the command is refused, its Setback is dropped.
@@ -94,7 +95,7 @@ func (c *command) end(ctx context.Context) {
 func (c *command) describe(ctx context.Context, r *history.Restore, k shard.Keyspace) {
 	shards := c.shards
 	if c.replaces() {
-		r.NewID = k.ID
+		r.NewID, r.Migrates = k.ID, slices.Contains(c.migrating, k.Name)
 		for s := range k.Groups {
 			shards = append(shards, s)
 		}

@@ -98,7 +98,9 @@ func (c *cuts) checkScan(op *history.Op, keys []string, seen vector) (*verdict.V
 	if err != nil {
 		return nil, err
 	}
-	v[closedUpTo] += c.o.r.Migrated[op.Keyspace] // a vector names neither closed actors nor those of former groups
+	if c.o.r.Migrated[op.Keyspace] > 0 {
+		c.addCopied(v, op)
+	}
 	for i, page := range op.Vectors {
 		if page != op.Vectors[0] {
 			return verdict.Violationf(nil, "has a page at vector %s, but page %d is at %s", op.Vectors[0], i+1, page), nil
@@ -114,6 +116,19 @@ func (c *cuts) checkScan(op *history.Op, keys []string, seen vector) (*verdict.V
 		return c.checkCount(op, v), nil
 	}
 	return c.checkItems(op, v, keys)
+}
+
+// addCopied adds the writes of former groups to the vector of a scan, because a migration keeps every acknowledged write.
+// The writes of a node that was removed as dead may be lost, and count as those of closed actors.
+func (c *cuts) addCopied(v vector, scan *history.Op) {
+	for d, w := range c.byDot[scan.Keyspace] {
+		lost := func(l history.Loss) bool { return l.Seq < scan.End && slices.Contains(l.Nodes, w.ServedBy) }
+		if copied := record.Generation(w.Group) < record.Generation(scan.Group); copied && slices.ContainsFunc(c.o.r.History.Losses, lost) {
+			v[closedUpTo]++
+		} else if copied {
+			v[d.actor] = max(v[d.actor], d.n)
+		}
+	}
 }
 
 // checkCount checks that a count lies between the number of keys that a scan of its view must show, and the number
@@ -162,7 +177,7 @@ func (c *cuts) checkItems(op *history.Op, v vector, keys []string) (*verdict.Vio
 			return verdict.Violationf(nil, "shows %s", show.Text(item.Key)), nil
 		}
 		k := record.Ref{Keyspace: op.Keyspace, Key: item.Key}
-		values, wrong, err := c.itemValues(k, item)
+		values, wrong, err := c.itemValues(op, k, item)
 		if wrong = cmp.Or(wrong, c.checkPrefixDeletes(op, k, values)); wrong != nil || err != nil {
 			return wrong, err
 		}
@@ -182,8 +197,8 @@ func (c *cuts) checkItems(op *history.Op, v vector, keys []string) (*verdict.Vio
 	return nil, nil
 }
 
-// itemValues returns the values of an item, and checks that their dots are those of their writes.
-func (c *cuts) itemValues(k record.Ref, item history.Item) (values []string, wrong *verdict.Violation, err error) {
+// itemValues returns the values of an item, and checks that they have the dots of their writes, unless a migration copied them.
+func (c *cuts) itemValues(op *history.Op, k record.Ref, item history.Item) (values []string, wrong *verdict.Violation, err error) {
 	if len(item.Siblings) == 0 {
 		return []string{item.Value}, nil, nil
 	}
@@ -193,7 +208,7 @@ func (c *cuts) itemValues(k record.Ref, item history.Item) (values []string, wro
 			return nil, nil, err
 		}
 		values = append(values, s.Value)
-		if w := c.o.r.Writers[k][s.Value]; w != nil && c.dots[w].n > 0 && c.dots[w] != d && !c.o.isCopied(w) {
+		if w := c.o.r.Writers[k][s.Value]; w != nil && c.dots[w].n > 0 && c.dots[w] != d && record.Generation(w.Group) >= record.Generation(op.Group) {
 			return nil, verdict.Violationf([]*history.Op{w}, "shows %s of %s as %s, and its write is %s", show.Text(s.Value), k, d, c.dots[w]), nil
 		}
 	}

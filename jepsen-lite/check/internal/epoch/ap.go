@@ -146,7 +146,7 @@ func (x *Index) restoredWrites() []history.Op {
 			mayBeLost := x.keptUntil(g, i) != history.Open
 			for _, v := range c.Start().Values {
 				w := k.writeOf(v)
-				w.Keyspace, w.Group = k.timeline(g, i+1), fmt.Sprint(c.Shard)
+				w.Keyspace, w.Group = k.timeline(g, i+1), k.groupName(fmt.Sprint(c.NewID, "/", c.Shard))
 				if mayBeLost {
 					w.Outcome, w.End = store.Unclear, history.Open
 					volatile = append(volatile, w)
@@ -299,7 +299,7 @@ func (c *copierAP) appendCopies(ops []history.Op, k *keyspace, op *history.Op) [
 		c.lastRead[at] = [2]int{first, last}
 	}
 	in := *op
-	in.Group = shardOf(op.Group)
+	in.Group = k.groupName(op.Group)
 	read, hasRead := c.lastRead[at]
 	covers := hasRead && len(op.Covers) > 0
 	switch {

@@ -66,11 +66,17 @@ func (x *Index) checkRestoredValues(timelines *record.Record) *verdict.Violation
 				op.Kind, show.Time(op.Start), show.Text(op.ServedBy), show.Key(op.Keyspace, key))
 		}
 	}
-	for _, rep := range h.Replicas {
+	// After a migration the group of a key may be unknown, so it must be in this replica or in another group.
+	migrates := slices.ContainsFunc(x.h.Restores, func(r history.Restore) bool { return r.Migrates })
+	for i, rep := range h.Replicas {
 		scan := &history.Op{Call: history.Call{Kind: history.Scan, Keyspace: rep.Keyspace}, Answer: history.Answer{Outcome: store.OK}, End: rep.Seq}
 		scan.Group = rep.Group
-		for _, d := range rep.Keys {
-			scan.Items = append(scan.Items, history.Item{Key: d.Key})
+		for j, other := range h.Replicas {
+			if j == i || migrates && other.Keyspace == rep.Keyspace && other.Group != rep.Group {
+				for _, d := range other.Keys {
+					scan.Items = append(scan.Items, history.Item{Key: d.Key})
+				}
+			}
 		}
 		if key := present.missingIn(timelines, scan); key != "" {
 			return verdict.Violationf(nil, "%s lacks %s, which was restored and not deleted since", show.Text(rep.Node), show.Key(rep.Keyspace, key))

@@ -125,11 +125,16 @@ func (x *Index) addRestores() *verdict.Violation {
 			return verdict.Violationf(nil, "the outcome of %s is unknown", c)
 		case k.ap != (r.Mode == "ap"):
 			return verdict.Violationf(nil, "%s has changed the mode", c)
-		case slices.ContainsFunc(k.all, func(e cut) bool { return !e.Partial && !r.Partial && len(e.Groups) != len(r.Groups) }):
+		case !r.Migrates && slices.ContainsFunc(k.all, func(e cut) bool { return !e.Partial && !r.Partial && len(e.Groups) != len(r.Groups) }):
 			return verdict.Violationf(nil, "%s has changed the number of groups", c)
 		}
 		k.all = append(k.all, c)
-		for _, c.RestoredGroup = range r.Groups {
+		// Other layouts have up to 256 shards. Their revisions are all below or all above the backup's, so any group's cut fits.
+		groups := slices.Clone(r.Groups)
+		for r.Migrates && len(groups) < 256 {
+			groups = append(groups, history.RestoredGroup{Shard: uint32(len(groups)), Kept: groups[0].Kept, Next: groups[0].Next})
+		}
+		for _, c.RestoredGroup = range groups {
 			g := k.groups[c.Shard]
 			if r.Since >= r.Seq || len(g) > 0 && r.Since < g[len(g)-1].Seq {
 				return verdict.Violationf(nil, "%s must begin before its own line, and after the previous restore", c)
@@ -197,12 +202,16 @@ func revisionOf(op *history.Op) (rev uint64, ok bool) {
 	return *op.Revision, true
 }
 
-// shardOf returns the part of a group's name after the last slash. The part before is the ID of the keyspace,
-// which the restore of a backup changes.
-func shardOf(name string) string { return name[strings.LastIndexByte(name, '/')+1:] }
+// groupName returns a group's name in a timeline. A restore changes the keyspace ID, so only migrating keyspaces keep it.
+func (k *keyspace) groupName(name string) string {
+	if k.all[0].Migrates {
+		return name
+	}
+	return name[strings.LastIndexByte(name, '/')+1:]
+}
 
 func parseShard(name string) (shard uint32, ok bool) {
-	n, err := strconv.ParseUint(shardOf(name), 10, 31)
+	n, err := strconv.ParseUint(name[strings.LastIndexByte(name, '/')+1:], 10, 31)
 	return uint32(n), err == nil
 }
 

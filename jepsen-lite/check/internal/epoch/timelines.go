@@ -108,13 +108,15 @@ func (k *keyspace) appendCopies(ops []history.Op, op *history.Op) []history.Op {
 		return ops
 	}
 	g, _ := k.groupOf(op)
-	copyFor := g.copyFor
+	copyFor, id := g.copyFor, record.Generation(op.Group)
 	if k.timed && (op.OK() || record.Conflicted(op)) {
 		copyFor = g.timedCopyFor
 	}
+	// After a migration, a read may name a revision of another shard. Only its ID shows that it came after the backup.
+	undoes := func(c cut) bool { return c.Migrates && c.Saved != nil && c.Saved.ID < id && id < c.NewID }
 	for epoch := range len(g) + 1 {
-		if c, ok := copyFor(epoch, op); ok {
-			c.Keyspace, c.Group = k.timeline(g, epoch), shardOf(c.Group)
+		if c, ok := copyFor(epoch, op); ok && !(namesKeyRevision(op) && slices.ContainsFunc(g[:epoch], undoes)) {
+			c.Keyspace, c.Group = k.timeline(g, epoch), k.groupName(c.Group)
 			ops = append(ops, c)
 		}
 	}

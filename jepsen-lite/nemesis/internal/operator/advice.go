@@ -226,7 +226,7 @@ func (r *repair) runAdvised(ctx context.Context, args []string) error {
 }
 
 func (o *Operator) isOfRun(keyspace string) bool { return slices.Contains(o.cfg.Keyspaces, keyspace) }
-func (o *Operator) migrates(name string) bool    { return slices.Contains(o.cfg.Reshardable, name) }
+func (o *Operator) converts(name string) bool    { return name == o.cfg.Convertible }
 
 // startAndWatch starts the nodes, or all that are stopped if none is named. It returns the error of the first that
 // ends within a second.

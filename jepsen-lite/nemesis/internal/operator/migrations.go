@@ -57,7 +57,12 @@ func (o *Operator) migrateKeyspace(ctx context.Context, r *rand.Rand, k shard.Ke
 	var running sync.WaitGroup
 	running.Go(func() {
 		defer interrupt()
-		_ = o.kvctl(command, "keyspace alter %s %s --yes", k.Name, flags)
+		for range 12 { // the workloads release their locks and leases every few seconds
+			err := o.kvctl(command, "keyspace alter %s %s --yes", k.Name, flags)
+			if err == nil || store.AsError(err).Reason != "LeasesHeld" || sleep.For(command, time.Second) != nil {
+				return
+			}
+		}
 	})
 	accident, when := "no accident", "without an accident"
 	if r.IntN(2) == 0 {
@@ -68,8 +73,9 @@ func (o *Operator) migrateKeyspace(ctx context.Context, r *rand.Rand, k shard.Ke
 	}
 	running.Wait()
 	now, _ := o.catalog().Keyspace(k.Name)
-	o.migrations.add(when, now.ID > k.ID)
-	o.cfg.Progress("migration of %s %s (%s): switched=%t", k.Name, when, accident, now.ID > k.ID)
+	switched := slices.Contains(now.FormerIDs, k.ID) // a restore also changes the ID
+	o.migrations.add(when, switched)
+	o.cfg.Progress("migration of %s %s (%s): switched=%t", k.Name, when, accident, switched)
 }
 
 // awaitMoment waits for a random moment of the copy or, more often, of the pause. It returns the state of the
@@ -187,9 +193,6 @@ type tally struct {
 func (t *tally) add(kind string, switched bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.begun == nil {
-		t.begun, t.switched = map[string]int{}, map[string]int{}
-	}
 	if t.begun[kind]++; switched {
 		t.switched[kind]++
 	}

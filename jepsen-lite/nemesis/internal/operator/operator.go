@@ -108,6 +108,7 @@ func New(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder
 	o := &Operator{
 		cfg: cfg, cluster: cluster, rec: rec, rng: rand.New(rand.NewPCG(uint64(cfg.Seed), 0x6f70657261746f72)),
 		machines: newMachines(cluster, cfg.Progress), undrawn: slices.Clone(cfg.Events),
+		migrations: tally{begun: map[string]int{}, switched: map[string]int{}},
 	}
 	shuffle(o.rng, o.undrawn)
 	var err error
@@ -118,7 +119,7 @@ func New(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder
 	if err != nil {
 		return nil, fmt.Errorf("create a directory for backups: %w", err)
 	}
-	o.setbacks = &setbacks{Recorder: setback.New(cluster, rec, cfg.Keyspaces), dir: dir, unfinished: map[string]attempt{}}
+	o.setbacks = &setbacks{Recorder: setback.New(cluster, rec, cfg.Keyspaces, cfg.Reshardable...), dir: dir, unfinished: map[string]attempt{}}
 	return o, nil
 }
 
@@ -146,7 +147,7 @@ func (o *Operator) Round(ctx context.Context) {
 	}
 	o.disturbed = true
 	o.rounds++
-	o.setbacks.beginRound()
+	o.setbacks.replaced.Clear()
 	var running sync.WaitGroup
 	defer running.Wait()
 	for range 1 + o.rng.IntN(3) {

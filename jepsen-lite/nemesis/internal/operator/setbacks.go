@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -24,13 +25,13 @@ import (
 // history needs the outcome of such a command, so the operator repeats it, and begins no other on its keyspace.
 type setbacks struct {
 	*setback.Recorder
-	dir string // for backups
+	dir      string // for backups
+	files    atomic.Int64
+	last     atomic.Pointer[backup] // the last completed one
+	replaced sync.Map               // has the keyspaces that this round has replaced
 
 	mu         sync.Mutex
-	files      int
-	last       *backup            // that was completed
 	unfinished map[string]attempt // by keyspace
-	replaced   map[string]bool    // keyspaces of this round
 }
 
 // attempt makes one attempt to set a keyspace back. finished is false if it must be repeated.
@@ -42,49 +43,23 @@ type backup struct {
 	contents *setback.Backup
 }
 
-func (s *setbacks) newFile() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.files++
-	return filepath.Join(s.dir, fmt.Sprint(s.files, ".backup"))
-}
-
-// lastBackup returns the last backup, or nil.
-func (s *setbacks) lastBackup() *backup {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.last
-}
-
-// beginRound lets each keyspace be replaced once more.
-func (s *setbacks) beginRound() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.replaced = map[string]bool{}
-}
-
 // mayReplace reports whether this is the first call for the keyspace in the round. A clock may be wrong during a round,
 // and a second replacement could then use revisions again (ADR 0026).
 func (s *setbacks) mayReplace(keyspace string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	first := !s.replaced[keyspace]
-	s.replaced[keyspace] = true
-	return first
+	_, again := s.replaced.LoadOrStore(keyspace, true)
+	return !again
 }
 
 // begin makes the first attempt, and keeps it for retry if it is not finished. It returns errImpossible if another
 // command on the keyspace is not finished.
 func (s *setbacks) begin(ctx context.Context, keyspace string, try attempt) error {
 	s.mu.Lock()
-	busy := s.unfinished[keyspace] != nil
-	if !busy {
-		s.unfinished[keyspace] = try
-	}
-	s.mu.Unlock()
-	if busy {
+	if s.unfinished[keyspace] != nil {
+		s.mu.Unlock()
 		return errImpossible
 	}
+	s.unfinished[keyspace] = try
+	s.mu.Unlock()
 	finished, err := try(ctx)
 	if finished {
 		s.forget(keyspace)
@@ -116,7 +91,7 @@ func (s *setbacks) retry(ctx context.Context) (keyspace string, finished bool) {
 // saveBackup saves the keyspaces of the run. It keeps the backup only if none of them was set back meanwhile, since
 // the file may lack that one.
 func (o *Operator) saveBackup(ctx context.Context, _ *rand.Rand) {
-	s, file := o.setbacks, o.setbacks.newFile()
+	file := filepath.Join(o.setbacks.dir, fmt.Sprint(o.setbacks.files.Add(1), ".backup"))
 	since := o.rec.Seq()
 	if o.run(ctx, "backup", "save", file, "--keyspace", strings.Join(o.cfg.Keyspaces, ",")) != nil {
 		return
@@ -130,18 +105,16 @@ func (o *Operator) saveBackup(ctx context.Context, _ *rand.Rand) {
 		o.cfg.Progress("the backup is not used: %v", err)
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.last = &backup{file, contents}
+	o.setbacks.last.Store(&backup{file, contents})
 }
 
 // deleteAndRestore deletes a keyspace, and restores it from the last backup, or from a new one.
 func (o *Operator) deleteAndRestore(ctx context.Context, r *rand.Rand) {
-	if o.setbacks.lastBackup() == nil {
+	if o.setbacks.last.Load() == nil {
 		o.saveBackup(ctx, r)
 		_ = sleep.For(ctx, Moment(r))
 	}
-	if from, name := o.setbacks.lastBackup(), pick(r, slices.DeleteFunc(slices.Clone(o.cfg.Keyspaces), o.migrates)); from != nil {
+	if from, name := o.setbacks.last.Load(), pick(r, slices.DeleteFunc(slices.Clone(o.cfg.Keyspaces), o.converts)); from != nil {
 		o.replace(ctx, name, from.contents, func(ctx context.Context) error {
 			return o.run(ctx, "backup", "restore", from.file, "--keyspace", name)
 		})
@@ -178,7 +151,7 @@ func createFlags(k shard.Keyspace, nodes int) string {
 
 // replace deletes a keyspace, and calls fill to bring it back with the contents of from, which may be nil.
 func (o *Operator) replace(ctx context.Context, keyspace string, from *setback.Backup, fill func(context.Context) error) {
-	if o.migrates(keyspace) || !o.setbacks.mayReplace(keyspace) {
+	if o.converts(keyspace) || !o.setbacks.mayReplace(keyspace) {
 		return
 	}
 	var announced *setback.Setback
@@ -206,7 +179,7 @@ func (o *Operator) recoverGroups(ctx context.Context, advised []string) error {
 	name, args := advised[2], slices.Clone(advised)
 	var from *setback.Backup
 	if i := slices.Index(args, advice.File); i >= 0 {
-		last := o.setbacks.lastBackup()
+		last := o.setbacks.last.Load()
 		if last == nil || !o.isOfRun(name) {
 			return errImpossible
 		}
