@@ -79,6 +79,8 @@ func (c *Cluster) Violation(claim string, keyspaces ...string) string {
 		reason = "a session continues a token that is not the latest of one recorded session"
 	case result.Verdict == check.Pass:
 		return ""
+	case !slices.ContainsFunc(record.History.Ops, func(op history.Op) bool { return op.Kind == history.Get && *op.Found }):
+		reason = "no Get or Scan returned a value, and the results of writes such as Increment are not checked; read the keys that the test writes"
 	case result.Verdict == check.Unknown:
 		reason = "it is undecided; try fewer calls or sessions: " + result.Sentence
 	default:

@@ -196,6 +196,9 @@ func TestCheckNeverPassesWhatItCannotJudge(t *testing.T) {
 		for _, name := range []string{"likes", "unread", "typo"} {
 			wantComplaint(t, name, complaint("linearizable", name), "cannot be checked")
 		}
+		_, _, err := c.Create(clienttest.Keyspace{Name: "limits", Mode: store.CP}).Increment(ctx, "k", 1, client.In(c.Client().NewSession()))
+		must(t, err)
+		wantComplaint(t, "only increments", complaint("linearizable", "limits"), "no Get or Scan returned")
 		wantComplaint(t, "unknown claim", complaint("fast"), "one of linearizable")
 	})
 }

@@ -39,7 +39,7 @@ func TestUnusedLinesAreCounted(t *testing.T) {
 {:process 0 :type :ok :f :write :value 1}
 {:process 1 :type :invoke :f :read}
 {:process 1 :type :ok :f :read :value 1}`)
-	if status != 0 || !strings.Contains(printed, "1 line not used, the first is line 2: operations of the nemesis") {
+	if status != 0 || !strings.Contains(printed, "skipped 1 line of the history, first at line 2: operations of the nemesis") {
 		t.Errorf("status %d\n%s", status, printed)
 	}
 }
@@ -65,5 +65,42 @@ func TestMaxMemoryCanBeRaised(t *testing.T) {
 	}
 	if status, printed := replayText(t, text.String(), "--max-memory", "10"); status != 0 {
 		t.Errorf("with 10 MiB: status %d\n%s", status, printed)
+	}
+}
+
+const eventualRead = `{"seq":1,"type":"invoke","op_id":1,"op":"put","mode":"cp","key":"tea","value":"4"}
+{"seq":2,"type":"complete","op_id":1,"outcome":"ok"}
+{"seq":3,"type":"invoke","op_id":2,"op":"get","mode":"cp","key":"tea","level":"eventual"}
+{"seq":4,"type":"complete","op_id":2,"outcome":"ok","value":"4"}
+`
+
+func TestCheckBeginsWithTheRequestedClaim(t *testing.T) {
+	for _, claim := range []string{"linearizable", "versions", "watch", "availability"} { // the last two see nothing
+		_, printed := replayText(t, eventualRead, "--floor", "0", "--claim", claim)
+		if strings.Fields(printed)[1] != claim {
+			t.Errorf("--claim %s:\n%s", claim, printed)
+		}
+	}
+}
+
+func TestOnlyJSONListsCheckersThatSawNothing(t *testing.T) {
+	const counter = `{"seq":1,"type":"invoke","op_id":1,"op":"incr","mode":"ap","conflict":"counter","key":"n","delta":1}
+{"seq":2,"type":"complete","op_id":1,"outcome":"ok","value":"1"}
+`
+	_, text := replayText(t, counter, "--floor", "0")
+	_, json := replayText(t, counter, "--floor", "0", "-o", "json")
+	if strings.Contains(text, "outcomes") || !strings.Contains(text, "counter") || !strings.Contains(json, `"checkers":[{"name":"outcomes"`) {
+		t.Errorf("%s\n%s", text, json)
+	}
+}
+
+func TestCompareShowsAClaimAsNotSeen(t *testing.T) {
+	weak, strong := t.TempDir(), t.TempDir()
+	replayText(t, eventualRead, "--floor", "0", "--claim", "linearizable", "--report", weak)
+	replayText(t, strings.Replace(eventualRead, "eventual", "strong", 1), "--floor", "0", "--report", strong)
+	a, stdout, _ := quiet(nil)
+	a.execute(t.Context(), []string{"check", "compare", weak, strong})
+	if got := strings.Join(strings.Fields(stdout.String()), " "); !strings.Contains(got, "linearizable not seen, 2 operations pass, 2 operations") {
+		t.Error(stdout)
 	}
 }

@@ -70,7 +70,7 @@ func (r record) judge() check.Result {
 	res.Verdict, res.Compared.Ops = check.Pass, required
 	res.Sentence = fmt.Sprintf("%s restored, %d of them saved without some nodes; %s failed", format.Count(len(r.backups), "backup"), partial, format.Count(r.failed, "save"))
 	if required == 0 {
-		res.Verdict, res.Sentence = check.Invalid, "no backup had to hold any write: "+res.Sentence
+		res.Verdict, res.Sentence = check.Invalid, "no acknowledged write preceded a backup, so there was nothing to compare: "+res.Sentence
 	}
 	return res
 }

@@ -57,7 +57,7 @@ func (s *suite) checkAllReads(name guarantee.Claim, o Options) Result {
 		s.raised[op.ID] = true
 	}
 	if n := answeredGets(s.r) - answeredGets(raised.r); n > 0 && res.Verdict != verdict.Fail {
-		res.Sentence += fmt.Sprintf("; %d of %d gets were left out, because they read no plain key or fit several writes", n, answeredGets(s.r))
+		res.Sentence += fmt.Sprintf("; %d of %d gets were left out, because this claim does not support their keys, or several writes had their value", n, answeredGets(s.r))
 	}
 	return s.withStatus(claim, s.explained(c, res, raised))
 }
@@ -78,8 +78,8 @@ func (s *suite) withStatus(claim guarantee.Claim, res Result) Result {
 		unordered := sharded || op.Session == "" && causal.MustShow(op) == nil
 		return s.raised[op.ID] && op.OK() && !op.Write() && !record.Strong(op) && (unordered || !setting.Guarantees(claim))
 	})
-	if res.Status = guarantee.StatusOf(!weak, res.Verdict == Pass, res.Verdict == Fail); res.Verdict == Pass {
-		res.Sentence = fmt.Sprintf("%s in this run: %s", res.Status, res.Sentence)
+	if res.Status = guarantee.StatusOf(!weak, res.Verdict == Pass, res.Verdict == Fail); res.NotSeen() {
+		res.Sentence += "; this is not guaranteed, so another run may violate it"
 	}
 	return res
 }
@@ -125,7 +125,7 @@ func (s *suite) checkAges(claim guarantee.Claim, bound time.Duration, o Options)
 		if story != nil {
 			return verdict.Result{Verdict: verdict.Fail, Compared: compared, Sentence: story.Lines[0], Witness: story.Ops}
 		}
-		return verdict.Result{Verdict: verdict.Pass, Compared: compared, Sentence: fmt.Sprintf("no read was more than %v behind", worst.Behind().Round(time.Microsecond))}
+		return verdict.Result{Verdict: verdict.Pass, Compared: compared, Sentence: fmt.Sprintf("no read was stale by more than %v", worst.Behind().Round(time.Microsecond))}
 	}
 	res := publish(c.name, c.claim, c.run(s, o))
 	res.Explanation = (*Explanation)(story)

@@ -39,7 +39,7 @@ func WithoutRealTime(name string) Result { return publish(name, "", withoutRealT
 func withoutRealTime(name string) verdict.Result {
 	res := verdict.Result{Verdict: verdict.Unknown, Sentence: "the history orders only the operations of each session; record the order of all requests and responses"}
 	if weaker := weakerClaims[name]; weaker != "" {
-		res.Sentence += fmt.Sprintf(", or use --claim %s, which needs no more", weaker)
+		res.Sentence += fmt.Sprintf(", or use --claim %s, which does not need that order", weaker)
 	}
 	return res
 }
@@ -201,7 +201,7 @@ func (s *suite) whyVacuous(name string) string {
 		if !s.handmade {
 			advice = fmt.Sprintf("run with --level, --nemesis partition, --time %v and the default --rate", 2*bound+10*time.Second)
 		}
-		return fmt.Sprintf("no fault held back a write until a read of its key %v later; use a smaller bound, or %s", bound, advice)
+		return fmt.Sprintf("no fault lasted long enough for a read to be stale by %v; use a smaller bound, or %s", bound, advice)
 	}
 	return ""
 }

@@ -183,13 +183,13 @@ func (c *coverage) whyUnjudged(op *history.Op) string {
 	case judged:
 		return ""
 	case op.Kind != history.Get:
-		return fmt.Sprintf("%s on %s: none of the claims covers it", op.Kind, op.Mode)
+		return fmt.Sprintf("%s on %s, because no claim applies to it", op.Kind, op.Mode)
 	case record.Level(op) == "eventual":
-		return fmt.Sprintf("get at level eventual on %s: it promises no order", op.Mode)
+		return fmt.Sprintf("eventual reads on %s, because that level promises no order; check replay --all-reads --claim NAME checks them", op.Mode)
 	case record.Caller(op) == "" && !record.Strong(op):
-		return fmt.Sprintf("get at level %s on %s without a session: none of the claims covers it", show.Text(record.Level(op)), op.Mode)
+		return fmt.Sprintf("get at level %s on %s without a session, because no claim applies to it", show.Text(record.Level(op)), op.Mode)
 	}
-	return fmt.Sprintf("get at level %s on %s: none of the claims covers it", show.Text(record.Level(op)), op.Mode)
+	return fmt.Sprintf("get at level %s on %s, because no claim applies to it", show.Text(record.Level(op)), op.Mode)
 }
 
 // addCoverage counts the lines that the checkers of the report have not judged. If an operation without a

@@ -45,18 +45,18 @@ func TestOperationsThatNoClaimCoversAreCounted(t *testing.T) {
 		"all judged": {ops: []string{putOne, getOne, appendOne, getListOne}},
 		"eventual read": {
 			ops:  []string{putOne, getOne, `'level':'eventual',` + getOne},
-			want: []history.Skipped{{Reason: "get at level eventual on cp: it promises no order", Lines: 2, First: 5}},
+			want: []history.Skipped{{Reason: "eventual reads on cp, because that level promises no order; check replay --all-reads --claim NAME checks them", Lines: 2, First: 5}},
 		},
 		"ap without sessions": {
 			ops: []string{`'mode':'ap',` + putOne, `'mode':'ap',` + putTwo, `'mode':'ap',` + getOne},
 			want: []history.Skipped{
-				{Reason: "put on ap: none of the claims covers it", Lines: 4, First: 1},
-				{Reason: "get at level causal on ap without a session: none of the claims covers it", Lines: 2, First: 5},
+				{Reason: "put on ap, because no claim applies to it", Lines: 4, First: 1},
+				{Reason: "get at level causal on ap without a session, because no claim applies to it", Lines: 2, First: 5},
 			},
 		},
 		"claim for other operations": {
 			ops: []string{putOne, getOne, appendOne, getListOne}, claims: []string{"linearizable"},
-			want: []history.Skipped{{Reason: "txn on cp: none of the claims covers it", Lines: 4, First: 5}},
+			want: []history.Skipped{{Reason: "txn on cp, because no claim applies to it", Lines: 4, First: 5}},
 		},
 	} {
 		rep := Run(oneByOne(t, c.ops...), Options{Claims: c.claims, Floor: new(0)})

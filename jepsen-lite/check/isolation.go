@@ -156,7 +156,7 @@ func checkIsolation(txns []isolation.Transaction, level isolation.Level, timeout
 	case found.Reads == 0 || found.Writes == 0:
 		out.Verdict, out.Sentence = verdict.Invalid, "nothing was compared: no transaction has read what another one wrote"
 	default:
-		out.Verdict, out.Sentence = verdict.Pass, fmt.Sprintf("an order of the transactions was found and replayed, with %d reads and %d writes", found.Reads, found.Writes)
+		out.Verdict, out.Sentence = verdict.Pass, fmt.Sprintf("one order of the transactions explains their %s and %s", show.Count(found.Reads, "read"), show.Count(found.Writes, "write"))
 	}
 	return out
 }

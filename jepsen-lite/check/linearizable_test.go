@@ -45,7 +45,7 @@ func TestLinearizableSentences(t *testing.T) {
 			b 4-7 cas x 1 3 rev=3`, "porcupine", "no single order explains 3 operations", []int64{1, 2, 3}},
 		"a failed write was read": {`
 			a 1-2 put! x 1 code=Unavailable
-			b 3-4 get x 1`, "outcome audit", "whose write was recorded fail (Unavailable)", []int64{1, 2}},
+			b 3-4 get x 1`, "outcome audit", "whose write was reported as failed (Unavailable)", []int64{1, 2}},
 		"acknowledged and gone": {`
 			a 1-2 put x 1
 			b 3-4 get x nil`, "pre-check", "1 was acknowledged 1 ms before and nobody deleted it", []int64{1, 2}},

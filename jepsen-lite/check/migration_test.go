@@ -97,11 +97,11 @@ func TestAPScanAcrossAMigration(t *testing.T) {
 	lose := func(node string) string { return "\nks line 6 " + `{"type":"loss","nodes":["` + node + `"]}` }
 	runSetbackCases(t, []setbackCase{
 		{"a copy has a new dot", "lww", "scan", scan("8/0", "B:1,C:1", "x 2 C:1", "y 3 B:1"), Pass, ""},
-		{"a later write has a new dot", "lww", "scan", scan("8/0", "B:1,C:2", "x 2 C:1", "y 3 C:2"), Fail, "its write is B:1"},
-		{"the old group shows a new dot", "lww", "scan", scan("7/0", "A:2", "x 2 C:1"), Fail, "its write is A:2"},
+		{"a later write has a new dot", "lww", "scan", scan("8/0", "B:1,C:2", "x 2 C:1", "y 3 C:2"), Fail, "its write has the ID B:1"},
+		{"the old group shows a new dot", "lww", "scan", scan("7/0", "A:2", "x 2 C:1"), Fail, "its write has the ID A:2"},
 		{"the copy is missing", "lww", "scan", scan("8/0", "C:1"), Fail, "does not show 2"},
-		{"the copy is stale", "lww", "scan", scan("8/0", "C:1", "x 1 C:1"), Fail, "superseded"},
-		{"a later write is beyond the vector", "lww", "scan", scan("8/0", "C:1", "x 2 C:1", "y 3 B:1"), Fail, "not in its view"},
+		{"the copy is stale", "lww", "scan", scan("8/0", "C:1", "x 1 C:1"), Fail, "had already replaced"},
+		{"a later write is beyond the vector", "lww", "scan", scan("8/0", "C:1", "x 2 C:1", "y 3 B:1"), Fail, "not in its version vector"},
 		{"the node of the write was lost", "lww", "scan", scan("8/0", "C:1") + lose("n1"), Pass, ""},
 		{"another node was lost", "lww", "scan", scan("8/0", "C:1") + lose("n3"), Fail, "does not show 2"},
 	})

@@ -77,7 +77,7 @@ func Replay(h *history.History, o Options) Report {
 	if options := describeOptions(used); options != "" {
 		first = append(first, Result{
 			Name: recordName, Claim: "the history is checked with its recorded options", Verdict: Pass,
-			Sentence: printable("as recorded with the history: " + options), Witness: []int64{},
+			Sentence: printable("the check used the options saved with the history: " + options), Witness: []int64{},
 		})
 	}
 	for _, f := range used.Findings {

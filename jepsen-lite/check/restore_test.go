@@ -89,7 +89,7 @@ func TestRestores(t *testing.T) {
 			ks restore 10-20 1>100 copied=5
 			a 21-22 put x 2 rev=101 group=7/0 role=leader term=2 served_by=n2`, Pass, ""},
 
-		{"revisions grow", "restore", setBack + `a 21-22 put x 3 rev=101`, Pass, "rolled back 1 acknowledged writes"},
+		{"revisions grow", "restore", setBack + `a 21-22 put x 3 rev=101`, Pass, "rolled back 1 acknowledged write;"},
 		{"announced revision was used", "restore", `
 			a 1-2 put x 1 rev=5
 			ks restore 10-20 1>2`, Fail, "revisions are reused"},

@@ -31,7 +31,7 @@ func TestRights(t *testing.T) {
 			m 2-3 lease-revoke! - lease=7 code=NotFound
 			m 5-6 lease-revoke! - lease=7 code=Denied
 			m 7-? put x 2
-			a 8-9 get x 1`, Pass, nil, "none of 3 forbidden requests was served or left a value; 1 were denied"},
+			a 8-9 get x 1`, Pass, nil, "(1 of 3 got Denied)"},
 		{"lease revoked while it is granted", `
 			a 1-4 put x 1 ttl_ms=1000 granted=7 process=1
 			m 2-5 lease-revoke - lease=7`, Fail, []int64{1, 2}, "lease-revoke of lease 7, which client 1 got for ks/x, was served"},

@@ -31,30 +31,30 @@ type checker struct {
 
 var checkers = []checker{
 	{"outcomes", "no operation saw a value that was never written, or whose write failed", floor{}, always, (*suite).outcomes},
-	{"versions", "a revision or dot identifies one write, and revisions are the order of a key", floor{}, always, (*suite).versions},
+	{"versions", "a revision or write ID (dot) identifies one write, and revisions order the writes of a key", floor{}, always, (*suite).versions},
 	{"linearizable", "on cp, every operation takes effect at one instant between its request and its response", floorRegister, (*suite).promisesStrong, byLinear((*linear.Checker).Linearizable)},
 	{"sequential", "on a cp keyspace of one group, one order of all operations explains what every session saw", floorSessions, (*suite).hasSequential, byLinear((*linear.Checker).Sequential)},
 	{"causal", "every write a session made or read, and what it depended on, is visible to it", floorSessions, (*suite).asksCausal, byCausal((*causal.Checker).Causal)},
 	{"causal-convergence", "on lww, all sessions agree on one order of concurrent writes", floorSessions, (*suite).hasLWW, byCausal((*causal.Checker).Convergence)},
 	{"read-your-writes", "a session sees its own acknowledged writes", floorSessions, (*suite).promisesOwn, byCausal((*causal.Checker).ReadYourWrites)},
-	{"monotonic-reads", "a session never reads older than it has read", floorSessions, (*suite).promisesMonotonic, byCausal((*causal.Checker).MonotonicReads)},
+	{"monotonic-reads", "a session never reads an older state than before", floorSessions, (*suite).promisesMonotonic, byCausal((*causal.Checker).MonotonicReads)},
 	{"monotonic-writes", "a session that sees a write also sees the earlier writes of its session", floorSessions, (*suite).promisesCausal, byCausal((*causal.Checker).MonotonicWrites)},
 	{"writes-follow-reads", "a session that sees a write also sees what its session had read before", floorSessions, (*suite).promisesCausal, byCausal((*causal.Checker).WritesFollowReads)},
 	{"strict-serializable", "one order of all transactions on lists explains what they read, and each comes before those that began after it", floorFew, (*suite).hasLists, serializable(isolation.StrictSerializable)},
 	{"serializable", "one order of all transactions on lists explains what they read", floorFew, (*suite).hasUnorderedLists, serializable(isolation.Serializable)},
-	{"snapshot-isolation", "each transaction on lists reads one snapshot, and of two that overlap only one changes a list", floorFew, onlyIfNamed, serializable(isolation.SnapshotIsolation)},
+	{"snapshot-isolation", "each transaction on lists reads one snapshot, and no two concurrent transactions change the same list", floorFew, onlyIfNamed, serializable(isolation.SnapshotIsolation)},
 	{"strong-session-serializable", "one order of all transactions on lists explains what they read, and keeps the order of each session", floorFew, onlyIfNamed, serializable(isolation.StrongSessionSerializable)},
 	{"strong-session-snapshot-isolation", "snapshot isolation holds, and each snapshot includes the earlier transactions of its session", floorFew, onlyIfNamed, serializable(isolation.StrongSessionSnapshotIsolation)},
 	{"read-committed", "no transaction on lists reads what was aborted or not complete", floorFew, onlyIfNamed, serializable(isolation.ReadCommitted)},
 	{"exactly-once", "a write happens once, however often it is sent, and a counter is the sum of its incrs", floorFew, (*suite).hasRepeatsOrCounters, onRecord(ledger.ExactlyOnce)},
 	{"bank", "every view of the accounts has the same total, and none is overdrawn", floorFew, (*suite).hasBanks, onRecord(audit.Bank)},
-	{"scan", "all pages of a scan show the state at one revision, on ap at one vector", floorFew, (*suite).hasScans, (*suite).scan},
+	{"scan", "all pages of a scan come from the same snapshot", floorFew, (*suite).hasScans, (*suite).scan},
 	{"watch", "a watch reports every change of its keys once and in order, on ap after its causes, and all changes of a revision together", floorFew, (*suite).hasWatches, (*suite).watch},
 	{"lock", "fencing tokens increase with each holder, and no write with a stale token succeeds", floorFew, (*suite).hasLocks, onRecord(audit.Lock)},
 	{"exclusion", "a lock without fencing tokens has one holder until it is released or expires", floorFew, (*suite).hasTimedLocks, onRecord(audit.Exclusion)},
 	{"ttl", "a key exists until it expires, and then stays absent", floorFew, (*suite).hasTTLs, (*suite).ttl},
 	{"rights", "an unauthorized request is rejected and changes nothing", floorFew, (*suite).hasForbidden, onWhole(audit.Rights)},
-	{"staleness", "a bounded read shows what was acknowledged before its bound, a quorum read what a majority held", floorFew, (*suite).hasBounds, byCausal((*causal.Checker).Staleness)},
+	{"staleness", "a bounded read shows all writes older than its bound, and a quorum read all writes that a majority held", floorFew, (*suite).hasBounds, byCausal((*causal.Checker).Staleness)},
 	{"levels", "no read is served below the level it asked for, and every response reports its level", floorFew, (*suite).hasLevels, onRecord(audit.Levels)},
 	{"counter", "a counter is the sum of its increments, each counted once, less those that a delete had seen", floorTypes, (*suite).hasCounters, onDurable(crdt.Counters)},
 	{"set", "a set has every member that was added and not removed, and no other", floorTypes, (*suite).hasSets, onDurable(crdt.Sets)},
@@ -65,7 +65,7 @@ var checkers = []checker{
 	{"resurrection", "no deleted value is present after the heal", floorFew, (*suite).hasDeletes, onDumps((*replicas.Checker).Resurrection)},
 	{"siblings", "a siblings keyspace keeps all concurrent writes", floorFew, (*suite).hasSiblings, onDumps((*replicas.Checker).Siblings)},
 	{"restore", "after a restore or a recovery no revision or fencing token is reused, the restored values are served, and watches and lock holders are notified", floorFew, (*suite).hasRestores, (*suite).restore},
-	{"availability", "each side of a partition serves what it can and no more, and full service resumes after the heal", floor{}, (*suite).owesAvailability, onWhole(timing.Availability)},
+	{"availability", "each side of a partition serves the calls that it must, the minority serves none that need a majority, and full service resumes after the heal", floor{}, (*suite).owesAvailability, onWhole(timing.Availability)},
 	{"liveness", "after a grace period, every call succeeds that the network allows, and every write reaches the connected replicas, watches and mirrors", floorFew, (*suite).hasLiveness, (*suite).liveness},
 }
 
@@ -209,7 +209,7 @@ func (c checker) run(s *suite, o Options) (res verdict.Result) {
 	}
 	if why := s.whyVacuous(c.name); why != "" || c.floor.vacuous(res.Compared) {
 		res.Verdict, res.Stage = verdict.Invalid, nothingCompared
-		res.Sentence = nothingCompared + ": " + cmp.Or(why, "the claim covers no response with a value; add writes, and reads of them")
+		res.Sentence = nothingCompared + ": " + cmp.Or(why, "no read that this claim applies to returned a value; add writes, and reads of them")
 	}
 	return res
 }

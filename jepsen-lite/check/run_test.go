@@ -75,7 +75,7 @@ func TestSmallHistoryIsInvalidNotPass(t *testing.T) {
 	h := checktest.Script(t, "cp", "a 1-2 put x 1\nb 3-4 get x 1")
 	rep := Run(h, Options{Claims: []string{"linearizable"}})
 	i := slices.IndexFunc(rep.Checkers, func(c Result) bool { return c.Name == "linearizable" })
-	if rep.Verdict != Invalid || !strings.Contains(rep.Checkers[i].Sentence, "2 completed operations, and a pass needs 100") {
+	if rep.Verdict != Invalid || !strings.Contains(rep.Checkers[i].Sentence, "100 completed operations, but the history has 2") {
 		t.Errorf("got %+v", rep)
 	}
 }
@@ -112,7 +112,7 @@ func TestFloors(t *testing.T) {
 		"completed operations": func(c *verdict.Compared) { c.Ops-- },
 		"overlapping pairs":    func(c *verdict.Compared) { c.ConcurrentPairs-- },
 		"reads of another":     func(c *verdict.Compared) { c.ReadsOfOthers-- },
-		"reads inside a fault": func(c *verdict.Compared) { c.ReadsInFault-- },
+		"reads during a fault": func(c *verdict.Compared) { c.ReadsInFault-- },
 	} {
 		c := enough
 		less(&c)

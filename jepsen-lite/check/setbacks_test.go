@@ -97,7 +97,7 @@ func TestRestoresOfAP(t *testing.T) {
 		{"missing after the heal", "lww", "restore", restored + `n1 end`, Fail, "n1 lacks ks/x"},
 		{"deleted since", "lww", "restore", restored + `a 21-? delete x d
 			b 23-24 get x nil group=8/0`, Pass, ""},
-		{"not restored without fsync", "lww", "causal", volatile + `b 21-22 get x nil group=8/0`, Fail, "causal past"},
+		{"not restored without fsync", "lww", "causal", volatile + `b 21-22 get x nil group=8/0`, Fail, "the session depends on"},
 		{"lost again in a crash", "lww", "causal", volatile + faultLines("power", 30, 40) + `b 41-42 get x nil group=8/0`, Pass, ""},
 		{"missing after a crash", "lww", "restore", volatile + faultLines("power", 30, 40) + `b 41-42 get x nil group=8/0`, Pass, ""},
 		{"missing before a crash", "lww", "restore", volatile + faultLines("power", 30, 40) + `b 21-22 get x nil group=8/0`, Fail, "lacks ks/x"},
@@ -106,7 +106,7 @@ func TestRestoresOfAP(t *testing.T) {
 		{"expired before the restore", "lww", "causal", writes + restoreLine(`"mode":"ap","new_id":8,"groups":[{"shard":0,"values":[{"key":"x","value":"1","expires_ms":9}]}]`) +
 			`b 21-22 get x nil group=8/0`, Pass, ""},
 		{"one of two siblings", "siblings", "causal", writes + restoreLine(`"mode":"ap","new_id":8,"groups":[{"shard":0,"values":[{"key":"x","value":"1"},{"key":"x","value":"2"}]}]`) +
-			`b 21-22 get x 2 group=8/0`, Fail, "causal past"},
+			`b 21-22 get x 2 group=8/0`, Fail, "the session depends on"},
 		{"stamps of restored values", "lww", "versions", writes + restoreLine(`"mode":"ap","new_id":8,"groups":[{"shard":0,"values":[{"key":"x","value":"1"},{"key":"y","value":"2"}]}]`) + `
 			n1 line 30 {"type":"dump","node":"n1","keyspace":"ks","key":"x","siblings":[{"dot":"q:1","stamp":"9","value":"1"}]}
 			n1 line 31 {"type":"dump","node":"n1","keyspace":"ks","key":"y","siblings":[{"dot":"q:2","stamp":"5","value":"2"}]}
@@ -114,7 +114,7 @@ func TestRestoresOfAP(t *testing.T) {
 		{"backup has the earlier writes", "lww", "durability", restored, Pass, ""},
 		{"backup lacks an earlier write", "lww", "durability", writes + restoreLine(saved+`"groups":[{"shard":0}]`), Fail, "backup holds"},
 		{"counter goes on from the saved sum", "counter", "counter", counter + `a 21-22 incr n 1 sum=4 group=8/0`, Pass, ""},
-		{"counter begins at 0", "counter", "counter", counter + `a 21-22 incr n 1 sum=1 group=8/0`, Fail, "4 at least"},
+		{"counter begins at 0", "counter", "counter", counter + `a 21-22 incr n 1 sum=1 group=8/0`, Fail, "allow only 4 to"},
 		{"member of a set is missing", "set", "set", `a 1-2 add s m group=7/0` + restoreLine(saved+`"groups":[{"shard":0,"values":[{"key":"s","field":"m"}]}]`) +
 			`b 21-22 get s nil group=8/0`, Fail, "does not show m"},
 

@@ -86,7 +86,7 @@ func TestStaleness(t *testing.T) {
 func TestStalenessHasAFloor(t *testing.T) {
 	h := checktest.Script(t, "siblings", "a 100-110 put x v1 covers=\nb 1000-1010 get x v1 level=bounded:500ms")
 	for _, res := range Run(h, Options{Claims: []string{"staleness"}}).Checkers {
-		if res.Name == "staleness" && (res.Verdict != Invalid || !strings.Contains(res.Sentence, "1 completed operations, and a pass needs 20")) {
+		if res.Name == "staleness" && (res.Verdict != Invalid || !strings.Contains(res.Sentence, "20 completed operations, but the history has 1")) {
 			t.Errorf("got %+v", res)
 		}
 	}

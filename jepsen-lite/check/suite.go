@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/liveness"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/replicas"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/timing"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -130,7 +131,7 @@ func (s *suite) versions() verdict.Result {
 	if v := s.causal.CheckStamps(); v != nil {
 		return v.Result("stamps").With(c)
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Sentence: fmt.Sprintf("every revision and dot seen by %d operations names one write", c.Ops)}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Sentence: "no two writes shared a revision or write ID"}
 }
 
 // scan checks the scans of cp by their revisions, and those of ap by their vectors.
@@ -140,16 +141,14 @@ func (s *suite) scan() verdict.Result {
 		return res
 	}
 	c := res.Compared
-	ap, v, err := s.causal.CheckScans(&c)
+	v, err := s.causal.CheckScans(&c)
 	switch {
 	case err != nil:
 		return verdict.Result{Verdict: verdict.Unknown, Compared: c, Sentence: err.Error()}
 	case v != nil:
 		return v.Result("vectors").With(c)
-	case ap > 0 && ap == c.Ops:
-		return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "vectors", Sentence: fmt.Sprintf("%d scans, each a causally consistent snapshot at its version vector; %d items written by others", ap, c.ReadsOfOthers)}
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "revisions", Sentence: fmt.Sprintf("%d scans, each the state at one revision or vector; %d items written by others", c.Ops, c.ReadsOfOthers)}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "revisions", Sentence: "every scan returned a consistent snapshot"}
 }
 
 // watch checks the watches of cp by their revisions, and those of ap by their vectors.
@@ -166,7 +165,7 @@ func (s *suite) watch() verdict.Result {
 	case v != nil:
 		return v.Result("vectors").With(c)
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "revisions", Sentence: fmt.Sprintf("%d changes reported to %d watches in order, each once, and none is missing", c.Ops, cp+ap)}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "revisions", Sentence: fmt.Sprintf("every change was delivered once and in order (%s)", show.Count(cp+ap, "watch stream"))}
 }
 
 func (s *suite) ttl() verdict.Result { return timing.TTL(s.r, s.causal.CheckTTLs) }

@@ -96,6 +96,19 @@ type Report struct {
 	options *Options // of Run; see Judgement
 }
 
+// Relevant returns the results to show to a person, beginning with the claims that were asked for. It omits the
+// checkers that ran unasked and saw no operation.
+func (rep Report) Relevant() []Result {
+	rank := func(res Result) int {
+		asked := rep.options != nil && slices.Contains(rep.options.Claims, res.Name)
+		return slices.Index([]bool{res.Status != "", asked, !AlwaysRuns(res.Name), true}, true)
+	}
+	sorted := slices.SortedStableFunc(slices.Values(rep.Checkers), func(a, b Result) int { return rank(a) - rank(b) })
+	return slices.DeleteFunc(sorted, func(res Result) bool { // a claim that was asked for cannot pass without operations
+		return res.Verdict == Pass && res.Compared.Ops == 0 && (AlwaysRuns(res.Name) || res.Name == "availability")
+	})
+}
+
 // floor has the numbers that a checker must have compared for its pass to count.
 type floor struct {
 	ops, pairs, sessions, others, inFault int
@@ -138,12 +151,12 @@ func (f floor) missed(c verdict.Compared) string {
 	}{
 		{c.Ops, f.ops, "completed operations"},
 		{c.Sessions, f.sessions, "sessions"},
-		{c.ConcurrentPairs, f.pairs, "overlapping pairs with a write"},
+		{c.ConcurrentPairs, f.pairs, "overlapping pairs of a write and another operation"},
 		{c.ReadsOfOthers, f.others, "reads of another session's write"},
-		{c.ReadsInFault, in, "reads inside a fault"},
+		{c.ReadsInFault, in, "reads during a fault"},
 	} {
 		if m.have < m.want {
-			return fmt.Sprintf("%d %s, and a pass needs %d", m.have, m.what, m.want)
+			return fmt.Sprintf("a pass needs %d %s, but the history has %d", m.want, m.what, m.have)
 		}
 	}
 	return ""

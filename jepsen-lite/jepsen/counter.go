@@ -83,7 +83,7 @@ func (h *History) checkCounter(o Options) check.Result {
 	})
 	res.Claim = "the final reads return the sum of the acknowledged adds and of some with an unknown outcome"
 	if res.Verdict == check.Pass {
-		res.Sentence = fmt.Sprintf("%d final reads returned the sum", res.Compared.Ops)
+		res.Sentence = "every final read returned the sum of the adds"
 	}
 	return res
 }

@@ -53,7 +53,7 @@ func TestModelsAreRecognizedAndChecked(t *testing.T) {
 			0 invoke write 1
 			0 info write 1
 			1 invoke read nil
-			1 ok read 1`, Options{}, check.Pass, "2 operations have an order"},
+			1 ok read 1`, Options{}, check.Pass, "explains all responses"},
 		{"a failed write", `
 			0 invoke write 1
 			0 fail write 1
@@ -139,7 +139,7 @@ func TestModelsAreRecognizedAndChecked(t *testing.T) {
 			0 invoke write 1
 			0 ok write 1
 			0 invoke read nil
-			0 ok read 1`, Options{Floor: 10}, check.Invalid, "2 operations, and a pass needs 10"},
+			0 ok read 1`, Options{Floor: 10}, check.Invalid, "10 operations, but the history has 2"},
 	} {
 		if res := checked(t, edn(c.history), c.options); res.Verdict != c.want || !strings.Contains(res.Sentence, c.sentence) {
 			t.Errorf("%s: %+v", c.name, res)

@@ -45,7 +45,7 @@ func expectVerdicts(t *testing.T, cases []verdictCase) {
 func TestSets(t *testing.T) {
 	expectVerdicts(t, []verdictCase{
 		{"every process has a final read", serial("0 ok add 4; 0 ok add 9; 0 ok read nil -> [4]; 1 ok read nil -> [4 9]"), Options{}, check.Fail, "9 was added by operation 2"},
-		{"a read before the final one is stale", serial("0 ok add 4; 0 ok read nil -> []; 0 ok read nil -> [4]"), Options{}, check.Pass, "1 final reads"},
+		{"a read before the final one is stale", serial("0 ok add 4; 0 ok read nil -> []; 0 ok read nil -> [4]"), Options{}, check.Pass, "(1 checked)"},
 		{"a crashed process has no final read", serial("0 ok add 4; 1 ok read nil -> []; 1 info read nil; 0 ok read nil -> [4]"), Options{}, check.Pass, "left out: 1 of 4"},
 		{"added again without an outcome", serial("0 ok add 9; 0 info add 9; 1 ok read nil -> #{}"), Options{}, check.Fail, "9 was added"},
 		{"added again after a failure", serial("0 fail add 9; 0 ok add 9; 0 fail add 9; 1 ok read nil -> #{9}"), Options{}, check.Pass, ""},

@@ -44,7 +44,7 @@ func (h *History) checkQueue(Options) check.Result {
 	})
 	res.Claim = linearizableClaim
 	if res.Verdict == check.Pass {
-		res.Sentence = fmt.Sprintf("%d operations have an order that explains all responses, if elements may leave in any order", len(h.ops))
+		res.Sentence = "one order of the operations explains all responses, if elements may leave in any order"
 		if !h.any(func(op *operation) bool { return op.f == ":drain" && op.outcome == store.OK }) {
 			res.Sentence += "; without a completed drain, a lost element may go unnoticed"
 		}

@@ -60,9 +60,9 @@ func searched(of object) func(*History, Options) check.Result {
 		switch {
 		case out.Verdict != check.Pass:
 		case undecided > 0:
-			out.Verdict, out.Sentence = check.Unknown, fmt.Sprintf("no order was found within %v, and it is not certain that there is none", o.Timeout)
+			out.Verdict, out.Sentence = check.Unknown, fmt.Sprintf("the search for a valid order timed out after %v", o.Timeout)
 		default:
-			out.Sentence = fmt.Sprintf("%d operations have an order that explains all responses", len(h.ops))
+			out.Sentence = "one order of the operations explains all responses"
 		}
 		return out
 	}

@@ -22,7 +22,7 @@ func (h *History) checkSessions(o Options) check.Result {
 	}
 	if stronger := searched(register{})(h, o); stronger.Verdict == check.Pass {
 		res.Verdict, res.Compared, res.Witness = check.Pass, stronger.Compared, nil
-		res.Sentence = fmt.Sprintf("%d operations are linearizable, which implies %s", len(h.ops), o.Claim)
+		res.Sentence = "the history is linearizable, which implies " + o.Claim
 	}
 	return res
 }

@@ -39,10 +39,10 @@ func (h *History) checkSet(o Options) check.Result {
 		return c.checkFinalReads(ops, func(read *operation) check.Result { return s.checkComplete(read, c) })
 	})
 	res.Claim = "the final reads have every member that was acknowledged or read before, and no read has a member that was not added"
-	sentence := fmt.Sprintf("%d final reads have every acknowledged member", res.Compared.Ops)
+	sentence := fmt.Sprintf("every final read returned all acknowledged members (%d checked)", res.Compared.Ops)
 	if o.Claim == linearizable {
 		res.Claim, res.Compared.Ops = linearizableClaim, len(h.ops)
-		sentence = fmt.Sprintf("%d operations have an order that explains all responses", len(h.ops))
+		sentence = "one order of the operations explains all responses"
 	}
 	if res.Verdict == check.Pass {
 		res.Sentence = sentence

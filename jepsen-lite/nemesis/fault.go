@@ -101,7 +101,7 @@ func cutEffect(before, now map[string]*kvpb.FaultsResponse) string {
 	if more == 0 {
 		return ""
 	}
-	return fmt.Sprintf("one node held back %d reads, writes and packets", more)
+	return fmt.Sprintf("it blocked at least %d network operations", more)
 }
 
 // Kernel is a cluster whose links are cut by the kernel. Its nodes do not know of the cuts. The

@@ -180,7 +180,7 @@ func (n *nemesis) shaped(ctx context.Context, nodes []string, rule link.Rule) fa
 		if more == 0 {
 			return ""
 		}
-		return fmt.Sprintf("one node delayed or dropped %d reads, writes and packets", more)
+		return fmt.Sprintf("it delayed or dropped at least %d network operations", more)
 	}
 	return f
 }
@@ -225,7 +225,7 @@ func (n *nemesis) clientCut(nodes []string) fault {
 			if held == before {
 				return ""
 			}
-			return fmt.Sprintf("%d reads, writes and dials of clients were held", held-before)
+			return fmt.Sprintf("it blocked %d network operations of clients", held-before)
 		},
 		heal: func(ctx context.Context) error {
 			if err := outside.SetClientFaults(nil); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis/internal/operator"
 	"github.com/dialkv/dialkv/store"
@@ -288,7 +289,7 @@ func (r Result) String() string {
 	var parts []string
 	if len(r.Done) <= maxListed {
 		for _, d := range r.Done {
-			parts = append(parts, fmt.Sprintf("%s %s: %s", d.Fault, d.Detail, d.Effect))
+			parts = append(parts, fmt.Sprintf("%s %s (%s)", d.Fault, d.Detail, d.Effect))
 		}
 	} else {
 		count := make(map[string]int)
@@ -302,5 +303,5 @@ func (r Result) String() string {
 			parts = append(parts, fmt.Sprintf("%d unsynced bytes were lost", r.Lost))
 		}
 	}
-	return fmt.Sprintf("%d faults: %s", len(r.Done), strings.Join(parts, "; "))
+	return fmt.Sprintf("injected and healed %s: %s", format.Count(len(r.Done), "fault"), strings.Join(parts, "; "))
 }

@@ -18,9 +18,9 @@ func TestResultNamesAFewFaultsAndCountsMany(t *testing.T) {
 		want   string
 	}{
 		{nemesis.Result{}, "no faults"},
-		{nemesis.Result{Done: []nemesis.Done{cut, kill}}, "2 faults: partition n1|n2,n3: 9 packets were held; kill n2: n2 did not answer"},
-		{many, "300 faults: 200 × kill; 100 × partition"},
-		{nemesis.Result{Done: many.Done, Lost: 12}, "300 faults: 200 × kill; 100 × partition; 12 unsynced bytes were lost"},
+		{nemesis.Result{Done: []nemesis.Done{cut, kill}}, "injected and healed 2 faults: partition n1|n2,n3 (9 packets were held); kill n2 (n2 did not answer)"},
+		{many, "injected and healed 300 faults: 200 × kill; 100 × partition"},
+		{nemesis.Result{Done: many.Done, Lost: 12}, "injected and healed 300 faults: 200 × kill; 100 × partition; 12 unsynced bytes were lost"},
 	} {
 		if got := c.result.String(); got != c.want {
 			t.Errorf("%q, want %q", got, c.want)

@@ -81,14 +81,14 @@ func (v *view) noAnswers(ctx context.Context, nodes []string) string {
 			return ""
 		}
 	}
-	return strings.Join(nodes, ", ") + " did not answer"
+	return strings.Join(nodes, ", ") + " did not respond"
 }
 
 func (v *view) ready(ctx context.Context, node string) error {
 	s := v.status(ctx, node)
 	switch {
 	case s == nil:
-		return unhealed("it does not answer")
+		return unhealed("it does not respond")
 	case !s.GetReady():
 		return unhealed("it is not ready: " + strings.Join(s.GetReasons(), ", "))
 	}

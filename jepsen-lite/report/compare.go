@@ -74,6 +74,7 @@ type Claim struct {
 	Verdict  check.Verdict `json:"verdict"`
 	Ops      int           `json:"ops"`
 	Sentence string        `json:"sentence"`
+	NotSeen  bool          `json:"-"` // see [check.Result.NotSeen]
 }
 
 // Percentiles are the latencies of the calls that were served.
@@ -105,7 +106,7 @@ func Compare(nameA string, a check.Report, nameB string, b check.Report) Compari
 		A: side(nameA, a), B: side(nameB, b),
 		Checkers: pairs(a, b, func(r check.Report, add func(string, Claim)) {
 			for _, c := range r.Checkers {
-				add(c.Name, Claim{c.Verdict, c.Compared.Ops, c.Sentence})
+				add(c.Name, Claim{c.Verdict, c.Compared.Ops, c.Sentence, c.NotSeen()})
 			}
 		}),
 		Latency: pairs(a, b, func(r check.Report, add func(string, Percentiles)) {

@@ -80,7 +80,7 @@ type witnessOp struct {
 func newView(recorded *history.History, rep check.Report, run Run) view {
 	h := recorded.BeforeLiveness() // the figures describe the workload
 	v := view{
-		Style: template.CSS(pageStyle), Title: cmp.Or(run.Title, "a judged history"),
+		Style: template.CSS(pageStyle), Title: cmp.Or(run.Title, "a checked history"),
 		Report: rep, Ops: max(len(h.Ops), rep.Operations.OK+rep.Operations.Fail+rep.Operations.Unknown), Torn: h.Torn, Faults: len(h.Faults),
 		Length: fmt.Sprintf("%.1f s", h.Length().Seconds()), Wrong: failures(recorded, rep),
 		Plots: plots(h), Staleness: staleness(rep.Staleness),
@@ -135,7 +135,7 @@ func clearestFirst(rep check.Report) []check.Result {
 		}
 		return slices.Index([]check.Verdict{check.Fail, check.Invalid, check.Unknown, check.Pass}, c.Verdict)
 	}
-	return slices.SortedStableFunc(slices.Values(rep.Checkers), func(a, b check.Result) int { return rank(a) - rank(b) })
+	return slices.SortedStableFunc(slices.Values(rep.Relevant()), func(a, b check.Result) int { return rank(a) - rank(b) })
 }
 
 // failures returns the checkers that did not pass.

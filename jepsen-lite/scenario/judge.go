@@ -16,7 +16,7 @@ import (
 // Judge judges the recorded history and writes the report. An error means that the report could not
 // be written; the outcome is valid nevertheless.
 func (r *Recording) Judge() (Outcome, error) {
-	r.o.Progress("judging")
+	r.o.Progress("checking the history")
 	h, err := r.history.History()
 	if mutant.M46 && err == nil {
 		h.Ops = h.Ops[:min(10, len(h.Ops))]
@@ -152,7 +152,7 @@ func (r *Recording) ownResults() []check.Result {
 		own = append(own, result("nemesis", "every fault had an effect and was healed", f.String(), f.Wrong))
 	}
 	if f := r.findings.faults; f.Rounds > 0 && (f.Wrong == "" || f.Violation != "") {
-		repaired := result("operator", "the advice of doctor and of errors leads to a healthy cluster", "it did after "+format.Count(f.Rounds, "round")+" of events", "")
+		repaired := result("operator", "the advice of doctor and of errors leads to a healthy cluster", "following the advice left the cluster healthy after "+format.Count(f.Rounds, "round")+" of events", "")
 		if f.Migrations != "" {
 			repaired.Sentence += "; migrations that switched: " + f.Migrations
 		}

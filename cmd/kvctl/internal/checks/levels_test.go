@@ -72,7 +72,7 @@ func TestRunSaysWhatAClaimHasProved(t *testing.T) {
 	}{
 		{"--mode ap --level eventual --claim bounded:5s", check.Fail, "✗ bounded:5s", "Stale read"},
 		{"--mode ap --level eventual --claim bounded:15s --time 4s", check.Invalid, "--time 40s", "∅ not checked"},
-		{"--mode ap --level bounded:4s --claim bounded:4s", check.Pass, "✓ bounded:4s", "guaranteed and held"},
+		{"--mode ap --level bounded:4s --claim bounded:4s", check.Pass, "✓ bounded:4s", "no read was stale by more than"},
 		{"--mode ap --level bounded:1s --nemesis none --time 4s", check.Invalid, "? staleness", "∅ not checked"},
 		{"--level bounded:1s --claim read-your-writes --rate 100 --time 8s", check.Pass, "verdict: pass   (read-your-writes: not guaranteed, not seen)", "~ not seen"},
 	} {

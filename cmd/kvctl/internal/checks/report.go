@@ -47,21 +47,19 @@ func (cs *Commands) judged(rep check.Report) error {
 func (cs *Commands) verdictTable(rep check.Report) {
 	width, caveats := len(check.Unknown), ""
 	for _, r := range rep.Checkers {
-		if width = max(width, len(r.Verdict.Label())); r.NotSeen() {
-			width = max(width, len("not seen"))
-		}
+		width = max(width, len(label(r.Verdict, r.NotSeen())))
 	}
-	for _, r := range rep.Checkers {
+	for _, r := range rep.Relevant() {
 		if len(rep.Checkers) == 1 && r.Verdict == check.Invalid {
 			break // the last line says it all
 		}
-		mark, label := cs.ui.VerdictMark(r.Verdict), r.Verdict.Label()
+		mark := cs.ui.VerdictMark(r.Verdict)
 		if r.NotSeen() {
-			mark, label, caveats = "~", "not seen", caveats+fmt.Sprintf("   (%s: %s)", r.Name, r.Status)
+			mark, caveats = "~", caveats+fmt.Sprintf("   (%s: %s)", r.Name, r.Status)
 		}
-		line := fmt.Sprintf("%s %-20s %-*s", mark, r.Name, width, label)
+		line := fmt.Sprintf("%s %-20s %-*s", mark, r.Name, width, label(r.Verdict, r.NotSeen()))
 		if r.Compared.Ops > 0 {
-			line += fmt.Sprintf("  %d operations", r.Compared.Ops)
+			line += "  " + format.Count(r.Compared.Ops, "operation")
 		}
 		if r.Sentence != "" && r.Explanation == nil {
 			line += "  " + cs.finding(r)
@@ -69,10 +67,10 @@ func (cs *Commands) verdictTable(rep check.Report) {
 		fmt.Fprintf(cs.ui.Out, "%s\n%s", line, cs.indented(r.Explanation))
 	}
 	for _, s := range rep.Skipped {
-		fmt.Fprintf(cs.ui.Out, "  %s not used, the first is line %d: %s\n", format.Count(s.Lines, "line"), s.First, cs.oneLine(s.Reason))
+		fmt.Fprintf(cs.ui.Out, "  skipped %s of the history, first at line %d: %s\n", format.Count(s.Lines, "line"), s.First, cs.oneLine(s.Reason))
 	}
 	if rep.RecoveryMS != nil {
-		fmt.Fprintf(cs.ui.Out, "  served again %d ms after the last heal\n", *rep.RecoveryMS)
+		fmt.Fprintf(cs.ui.Out, "  service resumed %d ms after the last fault was healed\n", *rep.RecoveryMS)
 	}
 	fmt.Fprint(cs.ui.Out, cs.conclusion(rep), caveats)
 	if rep.Seed != 0 {
@@ -84,12 +82,19 @@ func (cs *Commands) verdictTable(rep check.Report) {
 	fmt.Fprintln(cs.ui.Out)
 }
 
+func label(v check.Verdict, notSeen bool) string {
+	if notSeen {
+		return "not seen"
+	}
+	return v.Label()
+}
+
 // conclusion returns the verdict on the whole history or, if there is none, the first reason.
 func (cs *Commands) conclusion(rep check.Report) string {
 	if rep.Verdict != check.Invalid {
 		return "verdict: " + rep.Verdict.Label()
 	}
-	for _, r := range rep.Checkers {
+	for _, r := range rep.Relevant() {
 		if r.Verdict == check.Invalid {
 			return rep.Verdict.Label() + ": " + cs.finding(r)
 		}
@@ -158,7 +163,9 @@ func (cs *Commands) comparison(c report.Comparison) {
 		return fmt.Sprintf("%d ms", *s.RecoveryMS)
 	}
 	row("recovery", recovery(c.A), recovery(c.B))
-	both(row, "", c.Checkers, func(v report.Claim) string { return fmt.Sprintf("%s, %d operations", v.Verdict.Label(), v.Ops) })
+	both(row, "", c.Checkers, func(v report.Claim) string {
+		return strings.TrimSuffix(label(v.Verdict, v.NotSeen)+", "+format.Count(v.Ops, "operation"), ", 0 operations")
+	})
 	both(row, "latency of ", c.Latency, func(v report.Percentiles) string {
 		return fmt.Sprintf("p50 %.1f, p99 %.1f, max %.1f ms of %d", v.P50, v.P99, v.Max, v.N)
 	})

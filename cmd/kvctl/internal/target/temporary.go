@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/nodeflags"
+	"github.com/dialkv/dialkv/internal/text/format"
 )
 
 // StartTimeout is the time limit for starting a cluster that kvctl creates for its own use.
@@ -36,7 +37,7 @@ type Temporary struct {
 
 // Run starts the cluster, calls do with it, and closes it.
 func (t Temporary) Run(ctx context.Context, ui *cli.Console, do func(localcluster.Cluster) error) error {
-	ui.Progress("starting %d nodes", t.Nodes)
+	ui.Progress("starting %s", format.Count(t.Nodes, "node"))
 	starting, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
 	if t.World == "local" {

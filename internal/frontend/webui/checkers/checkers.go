@@ -25,7 +25,7 @@ func (Judge) Judge(h *history.History) webui.Judgement {
 		OK:      report.Operations.OK, Failed: report.Operations.Fail, Unknown: report.Operations.Unknown,
 		Checkers: []webui.CheckerResult{},
 	}
-	for _, c := range report.Checkers {
+	for _, c := range report.Relevant() {
 		out.Checkers = append(out.Checkers, webui.CheckerResult{
 			Name: c.Name, Claim: c.Claim, Verdict: webui.Verdict(c.Verdict), Sentence: c.Sentence, Witness: c.Witness,
 		})

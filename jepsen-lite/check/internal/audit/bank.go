@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -78,7 +77,7 @@ func Bank(r *record.Record) verdict.Result {
 			r.CountInFault(&c, op.Begin)
 		}
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "views", Sentence: fmt.Sprintf("%d views of %d banks, each with the total of its bank", c.Ops, len(banks))}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "views", Sentence: "every read of a bank's accounts had the same total, and no account was overdrawn"}
 }
 
 // bankViews returns the accounts that an operation read in one view, grouped by bank. The operation

@@ -40,7 +40,7 @@ func Exclusion(r *record.Record) verdict.Result {
 	if released == 0 {
 		return verdict.Result{Verdict: verdict.Invalid, Compared: c, Sentence: "no lock was released, so the locks may work only by their TTLs"}
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "tenures", Sentence: fmt.Sprintf("%d locks were taken or extended %d times, and released %d times", len(tenures), c.Ops, released)}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "tenures", Sentence: fmt.Sprintf("no lock had two holders at once (%s, %s)", show.Count(len(tenures), "lock"), show.Count(released, "release"))}
 }
 
 // tenuresOf returns the tenures of each lock, and the number of successful unlocks.

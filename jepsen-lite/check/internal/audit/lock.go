@@ -45,7 +45,7 @@ func Lock(r *record.Record) verdict.Result {
 	if writes == 0 {
 		return verdict.Result{Verdict: verdict.Invalid, Compared: c, Sentence: "no write used a fencing token, so fencing was not tested"}
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "fences", Sentence: fmt.Sprintf("%d holders of %d locks, and %d writes with fencing tokens", c.Ops-writes, len(holders), writes)}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "fences", Sentence: fmt.Sprintf("fencing tokens increased, and no write with a stale one succeeded (%s, %s)", show.Count(c.Ops-writes, "holder"), show.Count(writes, "write"))}
 }
 
 // checkFences checks that the fences of a lock are unique and grow from holder to holder.

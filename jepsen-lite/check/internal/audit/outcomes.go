@@ -35,7 +35,7 @@ func Outcomes(r *record.Record) verdict.Result {
 		return v.Result("outcome audit").With(res.Compared)
 	}
 	res.Verdict = verdict.Pass
-	res.Sentence = fmt.Sprintf("no value of a failed write was seen by any of %d operations", res.Compared.Ops)
+	res.Sentence = "no read returned a value that was never written, or whose write failed"
 	return res
 }
 
@@ -53,7 +53,7 @@ func auditDumps(r *record.Record) *verdict.Violation {
 				case w == nil && registers[d.Keyspace] && !r.Opaque(k):
 					return verdict.Violationf(nil, "%s holds %s of %s, which nobody wrote", show.Text(rep.Node), show.Text(value), k)
 				case w != nil && w.Failed():
-					return verdict.Violationf([]*history.Op{w}, "%s holds %s of %s, whose write was recorded fail (%s)", show.Text(rep.Node), show.Text(value), k, show.Code(w))
+					return verdict.Violationf([]*history.Op{w}, "%s holds %s of %s, whose write was reported as failed (%s)", show.Text(rep.Node), show.Text(value), k, show.Code(w))
 				}
 			}
 		}
@@ -88,7 +88,7 @@ func wrongCode(op *history.Op) *verdict.Violation {
 	if !op.Write() || !op.Failed() || !op.Code.MaybeApplied() {
 		return nil
 	}
-	return verdict.Violationf([]*history.Op{op}, "%s of %s at %s is recorded fail with code %s, which says that it may have been applied",
+	return verdict.Violationf([]*history.Op{op}, "%s of %s at %s was reported as failed, but its code %s means that it may have been applied",
 		op.Kind, record.KeyOf(op), show.Time(op.Start), show.Code(op))
 }
 
@@ -150,7 +150,7 @@ func Levels(r *record.Record) verdict.Result {
 		c.Ops++
 		r.CountInFault(&c, op.Begin)
 	}
-	return verdict.Result{Verdict: verdict.Pass, Stage: "proofs", Compared: c, Sentence: fmt.Sprintf("%d reads, none served below the level it asked for", c.Ops)}
+	return verdict.Result{Verdict: verdict.Pass, Stage: "proofs", Compared: c, Sentence: "no read was served below the level that it asked for"}
 }
 
 // Raft checks Election Safety (Ongaro & Ousterhout 2014, figure 3) as far as answers allow: no two
@@ -177,5 +177,5 @@ func Raft(r *record.Record) verdict.Result {
 			return v.Result("answers").With(c)
 		}
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "answers", Sentence: fmt.Sprintf("%d responses from leaders in %d terms, one leader per term", c.Ops, len(leaders))}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "answers", Sentence: fmt.Sprintf("no group had two leaders in one term (%s)", show.Count(len(leaders), "term"))}
 }

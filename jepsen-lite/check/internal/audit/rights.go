@@ -32,7 +32,7 @@ func Rights(r *record.Record) verdict.Result {
 	}
 	return verdict.Result{
 		Verdict: verdict.Pass, Compared: c, Stage: "answers",
-		Sentence: fmt.Sprintf("none of %d forbidden requests was served or left a value; %d were denied", len(r.Forbidden), c.Ops),
+		Sentence: fmt.Sprintf("no unauthorized request was served or changed a value (%d of %d got Denied)", c.Ops, len(r.Forbidden)),
 	}
 }
 

@@ -92,12 +92,12 @@ func (ck *Checker) orderResult(o *order, err error, judged func(*history.Op) boo
 	if op := ck.unordered(judged); op != nil {
 		return verdict.Result{
 			Verdict: verdict.Unknown, Compared: c, Witness: []int64{op.ID},
-			Sentence: fmt.Sprintf("%s holds more than registers, so the causal order of its sessions is not checked", show.Text(op.Keyspace)),
+			Sentence: fmt.Sprintf("%s has operations other than get, put, delete and cas, so the causal order of its sessions is not checked", show.Text(op.Keyspace)),
 		}
 	}
 	return verdict.Result{
 		Verdict: verdict.Pass, Stage: "causal order", Compared: c,
-		Sentence: fmt.Sprintf("nothing missing in a causal order of %d operations and %d sessions", len(o.nodes), c.Sessions),
+		Sentence: fmt.Sprintf("no read missed a write that its session had to see (%s)", show.Count(c.Sessions, "session")),
 	}
 }
 
@@ -151,7 +151,7 @@ func (o *order) thinAirOrCycle() *verdict.Violation {
 		for _, v := range n.seen {
 			if _, ok := o.writer(n.keyOps, v); !ok {
 				if w := n.keyOps.writers[v]; w != nil {
-					return verdict.Violationf([]*history.Op{w, n.op}, "%s, whose write was recorded fail", show.Read(n.op))
+					return verdict.Violationf([]*history.Op{w, n.op}, "%s, whose write was reported as failed", show.Read(n.op))
 				}
 				return verdict.Violationf([]*history.Op{n.op}, "%s, and nobody wrote %s", show.Read(n.op), show.Text(v))
 			}
@@ -201,7 +201,7 @@ func (o *order) missingWrite(w, r int) *verdict.Violation {
 	path := o.path(w, r)
 	for _, v := range o.nodes[w].op.Covers {
 		if o.nodes[r].siblings && slices.Contains(o.nodes[r].seen, v) {
-			return verdict.Violationf(path, "%s, although %s of its causal past had replaced %s", show.Read(o.nodes[r].op), show.Write(o.nodes[w].op), show.Text(v))
+			return verdict.Violationf(path, "%s, although it depends on %s, which had replaced %s", show.Read(o.nodes[r].op), show.Write(o.nodes[w].op), show.Text(v))
 		}
 	}
 	if n := &o.nodes[r]; n.readFrom >= 0 && !n.siblings {
@@ -211,7 +211,7 @@ func (o *order) missingWrite(w, r int) *verdict.Violation {
 	if o.nodes[w].op.Session == "" {
 		by = "a client without a session"
 	}
-	return verdict.Violationf(path, "%s (session %s), but %s, written at %s by %s, is in its causal past and nothing newer is there",
+	return verdict.Violationf(path, "%s (session %s), but the session depends on %s, written at %s by %s, and must see that or a newer write",
 		show.Read(o.nodes[r].op), show.Text(o.nodes[r].op.Session), show.Write(o.nodes[w].op), show.Time(o.nodes[w].op.Start), by).Missing(o.nodes[w].op, o.nodes[r].op)
 }
 

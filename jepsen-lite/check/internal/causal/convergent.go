@@ -33,7 +33,7 @@ func (t *trial) arbitrationCycle() *verdict.Violation {
 		return nil
 	}
 	lost, won := t.nodes[last.w].op, show.Write(t.nodes[last.newer].op)
-	return verdict.Violationf(ops, "no one order of concurrent writes explains all readers: one had %s and %s of %s and returned %s, and by the other operations %s comes first",
+	return verdict.Violationf(ops, "readers disagree on the order of concurrent writes: one had seen %s and %s of %s and returned %s, but other operations show that %s is the older one",
 		show.Write(lost), won, record.KeyOf(lost), won, won)
 }
 
@@ -130,7 +130,7 @@ func (o *order) checkStampOrder(name string, group map[int]uint64) *verdict.Viol
 			}
 			cause := highest[c][n-1]
 			was, is := o.nodes[cause.node].op, o.nodes[w.node].op
-			return verdict.Violationf(append([]*history.Op{was, is}, o.path(cause.node, w.node)...), "%s of %s has the stamp %d, and %s of %s, which its session had seen, the stamp %d",
+			return verdict.Violationf(append([]*history.Op{was, is}, o.path(cause.node, w.node)...), "%s of %s has the timestamp %d, but must be later than %s of %s, which its session had seen (timestamp %d)",
 				show.Write(is), record.KeyOf(is), w.stamp, show.Write(was), record.KeyOf(was), cause.stamp)
 		}
 	}

@@ -77,7 +77,7 @@ func (c *cuts) indexKey(k record.Ref) error {
 			c.byDot[k.Keyspace] = map[dot]*history.Op{}
 		}
 		if first := c.byDot[k.Keyspace][d]; first != nil {
-			return fmt.Errorf("the writes %d and %d of %s have one name, %s", first.ID, op.ID, show.Text(k.Keyspace), d)
+			return fmt.Errorf("the writes %d and %d of %s have the same ID (dot) %s", first.ID, op.ID, show.Text(k.Keyspace), d)
 		}
 		c.dots[op], c.byDot[k.Keyspace][d] = d, op
 	}
@@ -150,7 +150,7 @@ func (c *cuts) missingCause(p record.GroupID, v vector, seq int64) *verdict.Viol
 			}
 			if i := c.lastRequired(from.chain, effect, v); i >= 0 {
 				cause, op := c.o.nodes[i].op, c.o.nodes[effect].op
-				return verdict.Violationf(c.o.path(i, effect), "includes %s of %s (%s) and not its cause, %s of %s (%s)",
+				return verdict.Violationf(c.o.path(i, effect), "includes %s of %s (%s) but not the write that it depends on, %s of %s (%s)",
 					show.Write(op), record.KeyOf(op), c.dots[op], show.Write(cause), record.KeyOf(cause), c.dots[cause])
 			}
 		}
@@ -195,11 +195,11 @@ func (c *cuts) checkValues(k record.Ref, v vector, seq int64, values []string, a
 			return verdict.Violationf(nil, "shows %s of %s, which nobody wrote", show.Text(value), k)
 		}
 		if d := c.dots[w]; d.n > 0 && !v.has(d) && !v.unsure(d) || w.Failed() || w.Begin > seq {
-			return verdict.Violationf([]*history.Op{w}, "shows %s of %s, whose write (%s) is not in its view", show.Text(value), k, cmp.Or(w.Dot, "without a name"))
+			return verdict.Violationf([]*history.Op{w}, "shows %s of %s, whose write (%s) is not in its version vector", show.Text(value), k, cmp.Or(w.Dot, "without an ID"))
 		}
 		for _, by := range c.supersededBy[w] {
 			if v.has(c.dots[by]) && c.supersedes(by, w) {
-				return verdict.Violationf([]*history.Op{w, by}, "shows %s of %s, which %s (%s) had superseded in its view", show.Text(value), k, show.Write(by), c.dots[by])
+				return verdict.Violationf([]*history.Op{w, by}, "shows %s of %s, which %s (%s) had already replaced", show.Text(value), k, show.Write(by), c.dots[by])
 			}
 		}
 	}
@@ -208,7 +208,7 @@ func (c *cuts) checkValues(k record.Ref, v vector, seq int64, values []string, a
 	}
 	for _, w := range c.o.r.ByKey[k] {
 		if w.Kind == history.Put && w.TTL == 0 && v.has(c.dots[w]) && !slices.Contains(values, w.Call.Value) && !c.mayBeGone(w, v, seq) {
-			return verdict.Violationf([]*history.Op{w}, "does not show %s of %s (%s), which is in its view and nothing had superseded", show.Text(w.Call.Value), k, c.dots[w])
+			return verdict.Violationf([]*history.Op{w}, "does not show %s of %s (%s), although its version vector includes that write and none that replaced it", show.Text(w.Call.Value), k, c.dots[w])
 		}
 	}
 	return nil
@@ -291,7 +291,7 @@ func parseDot(text string) (dot, error) {
 	actor, number, _ := strings.Cut(text, ":")
 	n, err := strconv.ParseUint(number, 10, 64)
 	if err != nil || n == 0 || actor == "" {
-		return dot{}, fmt.Errorf("%s is not the name of a write: actor:number", show.Text(text))
+		return dot{}, fmt.Errorf("%s is not a write ID (dot) of the form actor:number", show.Text(text))
 	}
 	return dot{actor, n}, nil
 }

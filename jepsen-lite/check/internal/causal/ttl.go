@@ -163,7 +163,7 @@ func (o *order) tooEarlyAP(r int, puts []*history.Op) (left int, v *verdict.Viol
 		left++
 		if o.lacks(i, r) {
 			ttl := time.Duration(w.TTL) * time.Millisecond
-			return left, verdict.Violationf(append(o.path(i, r), w), "%s; %s, which is in its causal past, was put at %s for %v, and had not expired at %s",
+			return left, verdict.Violationf(append(o.path(i, r), w), "%s; but its session depends on %s, which was put at %s with a TTL of %v, and had not expired at %s",
 				show.Read(n.op), show.Text(w.Call.Value), show.Time(w.Start), ttl, show.Time(n.op.Stop))
 		}
 	}
@@ -183,7 +183,7 @@ func (e *expiry) tooLateAP(op *history.Op, puts []*history.Op) *verdict.Violatio
 	seen, _ := op.Seen()
 	for _, w := range puts {
 		if by := e.expiryDeadlineAP(w, op.Begin); slices.Contains(seen, w.Call.Value) && op.Start > by {
-			return verdict.Violationf([]*history.Op{w, op}, "%s, put at %s for %v, and it should have expired everywhere at %s",
+			return verdict.Violationf([]*history.Op{w, op}, "%s, put at %s with a TTL of %v, and it should have expired everywhere at %s",
 				show.Read(op), show.Time(w.Start), time.Duration(w.TTL)*time.Millisecond, show.Time(by))
 		}
 	}
@@ -246,7 +246,7 @@ func (e *expiry) expiredOnReplicaAP(k record.Ref, puts []*history.Op) *verdict.V
 		then := e.r.TimeOf(rep.Seq)
 		for _, w := range puts {
 			if slices.Contains(values, w.Call.Value) && then > e.expiryDeadlineAP(w, rep.Seq) {
-				return verdict.Violationf([]*history.Op{w}, "after the heal, at %s, %s still holds %s of %s, put at %s for %v",
+				return verdict.Violationf([]*history.Op{w}, "after the heal, at %s, %s still holds %s of %s, put at %s with a TTL of %v",
 					show.Time(then), show.Text(rep.Node), show.Text(w.Call.Value), k, show.Time(w.Start), time.Duration(w.TTL)*time.Millisecond)
 			}
 		}

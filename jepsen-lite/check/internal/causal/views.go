@@ -15,13 +15,13 @@ import (
 // CheckScans checks the scans and counts of ap keyspaces. All pages of a scan must have the same vector. The
 // vector must be a causal cut, and must cover what the session had seen if the level promises that.
 // The items must be the result of the writes in the vector, with each key once.
-func (ck *Checker) CheckScans(c *verdict.Compared) (scans int, v *verdict.Violation, err error) {
+func (ck *Checker) CheckScans(c *verdict.Compared) (*verdict.Violation, error) {
 	if !ck.r.Any(readsRangeOnAP) {
-		return 0, nil, nil
+		return nil, nil
 	}
 	k, err := ck.indexCuts()
 	if err != nil {
-		return 0, nil, err
+		return nil, err
 	}
 	views := &sessionViews{k: k, seen: map[sessionGroup]vector{}, ops: slices.Clone(ck.r.Ops)}
 	slices.SortFunc(views.ops, func(a, b *history.Op) int { return cmp.Compare(a.End, b.End) })
@@ -33,10 +33,9 @@ func (ck *Checker) CheckScans(c *verdict.Compared) (scans int, v *verdict.Violat
 		if !readsRangeOnAP(op) || !op.OK() {
 			continue
 		}
-		scans++
 		v, err := k.checkScan(op, keys[op.Keyspace], views.before(op))
 		if v != nil || err != nil {
-			return scans, v.SeenBy(op, fmt.Sprintf("the %s of %s at %s", op.Kind, show.Text(op.Prefix), show.Time(op.Start))), err
+			return v.SeenBy(op, fmt.Sprintf("the %s of %s at %s", op.Kind, show.Text(op.Prefix), show.Time(op.Start))), err
 		}
 		c.Ops++
 		ck.r.CountInFault(c, op.Begin)
@@ -48,7 +47,7 @@ func (ck *Checker) CheckScans(c *verdict.Compared) (scans int, v *verdict.Violat
 			}
 		}
 	}
-	return scans, nil, nil
+	return nil, nil
 }
 
 // sessionGroup identifies the state of a session in one group.
@@ -92,7 +91,7 @@ func (s *sessionViews) before(op *history.Op) vector {
 
 func (c *cuts) checkScan(op *history.Op, keys []string, seen vector) (*verdict.Violation, error) {
 	if len(op.Vectors) == 0 {
-		return nil, fmt.Errorf("the %s at %s names no vector", op.Kind, show.Time(op.Start))
+		return nil, fmt.Errorf("the %s at %s has no version vector", op.Kind, show.Time(op.Start))
 	}
 	v, err := parseVector(op.Vectors[0])
 	if err != nil {
@@ -149,7 +148,7 @@ func (c *cuts) checkCount(op *history.Op, v vector) *verdict.Violation {
 		}
 	}
 	if op.Count < least || op.Count > most {
-		return verdict.Violationf(nil, "reports %d keys, but its view has at least %d and at most %d", op.Count, least, most)
+		return verdict.Violationf(nil, "reports %d keys, but its version vector implies at least %d and at most %d", op.Count, least, most)
 	}
 	return nil
 }
@@ -209,11 +208,11 @@ func (c *cuts) itemValues(op *history.Op, k record.Ref, item history.Item) (valu
 		}
 		values = append(values, s.Value)
 		if w := c.o.r.Writers[k][s.Value]; w != nil && c.dots[w].n > 0 && c.dots[w] != d && record.Generation(w.Group) >= record.Generation(op.Group) {
-			return nil, verdict.Violationf([]*history.Op{w}, "shows %s of %s as %s, and its write is %s", show.Text(s.Value), k, d, c.dots[w]), nil
+			return nil, verdict.Violationf([]*history.Op{w}, "shows %s of %s with the ID %s, but its write has the ID %s", show.Text(s.Value), k, d, c.dots[w]), nil
 		}
 	}
 	if c.o.r.LWW[k.Keyspace] && !slices.Contains(values, item.Value) {
-		return nil, verdict.Violationf(nil, "serves %s for %s, which is none of what it holds: %s", show.Text(item.Value), k, show.All(values)), nil
+		return nil, verdict.Violationf(nil, "serves %s for %s, which is not among its stored values: %s", show.Text(item.Value), k, show.All(values)), nil
 	}
 	return values, nil, nil
 }
@@ -334,11 +333,11 @@ func (c *cuts) checkEvent(t *watchState, ch *history.Change, e history.Changed, 
 	w := c.byDot[k.Keyspace][d]
 	switch {
 	case !record.Watching(t.op, e.Key):
-		return verdict.Violationf(nil, "reported %s, which does not match it", k), nil
+		return verdict.Violationf(nil, "reported %s, which it does not watch", k), nil
 	case t.reported[d]:
 		return verdict.Violationf([]*history.Op{w}, "reported %s of %s twice, the second time at %s", d, k, show.Time(ch.T)), nil
 	case t.seen.has(d):
-		return verdict.Violationf([]*history.Op{w}, "reported %s of %s at %s, which an earlier vector of it includes", d, k, show.Time(ch.T)), nil
+		return verdict.Violationf([]*history.Op{w}, "reported %s of %s at %s, although its version vector had already passed that write", d, k, show.Time(ch.T)), nil
 	case !v.has(d) && !v.unsure(d):
 		return verdict.Violationf([]*history.Op{w}, "reported %s of %s at %s with a vector that does not include it", d, k, show.Time(ch.T)), nil
 	case w != nil && w.Key != e.Key:

@@ -286,7 +286,7 @@ func (ck *Checker) checkDue(dueFor func(*history.Op) func(*history.Op) bool, e e
 	}
 	return verdict.Result{
 		Verdict: verdict.Pass, Stage: "staleness", Compared: c,
-		Sentence: fmt.Sprintf("%d bounded and %d quorum reads returned every write that their level requires", kinds["bounded"], kinds["quorum"]),
+		Sentence: fmt.Sprintf("no read missed a write that its level requires (%d bounded, %d quorum)", kinds["bounded"], kinds["quorum"]),
 	}
 }
 
@@ -307,7 +307,7 @@ func (t *trial) findStale(r int, due func(*history.Op) bool) *verdict.Violation 
 func missedWrite(w, r *history.Op) *verdict.Violation {
 	ago := (r.Start - w.Stop).Round(time.Millisecond)
 	if record.Level(r) == "quorum" {
-		return verdict.Violationf([]*history.Op{w, r}, "%s (level quorum), and %s, acknowledged %v before by w=%s, was not in it", show.Read(r), show.Write(w), ago, w.W)
+		return verdict.Violationf([]*history.Op{w, r}, "%s (level quorum), but missed %s, which was acknowledged %v before with w=%s", show.Read(r), show.Write(w), ago, w.W)
 	}
-	return verdict.Violationf([]*history.Op{w, r}, "%s (level %s), and %s, acknowledged %v before, was not in it", show.Read(r), r.Level, show.Write(w), ago)
+	return verdict.Violationf([]*history.Op{w, r}, "%s (level %s), but missed %s, which was acknowledged %v before", show.Read(r), r.Level, show.Write(w), ago)
 }

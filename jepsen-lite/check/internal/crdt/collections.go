@@ -15,7 +15,7 @@ import (
 // and no remove can have seen that add. A member that is there must come from an add that no remove
 // has certainly seen. An add wins over a concurrent remove.
 func Sets(r *record.Record) verdict.Result {
-	return checkTyped(r, "set", "%d observed states of %d sets have every member that was added and not removed, and no other", func(k record.Ref, t *typedOps) typedChecker {
+	return checkTyped(r, "set", "no member was lost, and none appeared without an add or after its removal", func(k record.Ref, t *typedOps) typedChecker {
 		byMember := t.members()
 		return typedChecker{
 			answer: func(op *history.Op) *verdict.Violation {
@@ -66,7 +66,7 @@ func (t *typedOps) checkMembers(k record.Ref, m observation, byMember map[string
 		of = &typedOps{Effects: of.Effects, Removals: slices.DeleteFunc(slices.Clone(t.Removals), func(d *history.Op) bool { return !takes(d) })}
 		switch there := slices.Contains(values, member); {
 		case there && !may:
-			return verdict.Violationf(of.lastOps(m), "%s shows %s in the set %s, of which every add was seen by a remove", who, show.Text(member), k)
+			return verdict.Violationf(of.lastOps(m), "%s shows %s in the set %s, although it was removed after every add", who, show.Text(member), k)
 		case !there && must:
 			return verdict.Violationf(of.lastOps(m), "%s does not show %s in the set %s, which was added, and no remove can have seen it", who, show.Text(member), k)
 		}
@@ -79,7 +79,7 @@ func (t *typedOps) checkMembers(k record.Ref, m observation, byMember map[string
 // certainly seen and that no later put of the field has certainly replaced. A put wins over a
 // concurrent remove.
 func Maps(r *record.Record) verdict.Result {
-	return checkTyped(r, "map", "%d observed states of %d maps have every field that was put and not removed, and no other, each with a value that was put there", func(k record.Ref, t *typedOps) typedChecker {
+	return checkTyped(r, "map", "no field was lost, and no value appeared without a put or after its removal", func(k record.Ref, t *typedOps) typedChecker {
 		byField := t.fields()
 		return typedChecker{
 			answer: func(op *history.Op) *verdict.Violation {
@@ -153,7 +153,7 @@ func (t *typedOps) checkFields(k record.Ref, m observation, byField map[string]*
 				continue
 			}
 			if !fate.there {
-				return verdict.Violationf(of.lastOps(m), "%s shows %s in the field %s of %s, and a remove had seen that", who, show.Text(w.Call.Value), show.Text(f), k)
+				return verdict.Violationf(of.lastOps(m), "%s shows %s in the field %s of %s, although that value had been removed", who, show.Text(w.Call.Value), show.Text(f), k)
 			}
 			if by := of.replacedBy(w, m); by != nil {
 				return verdict.Violationf(append(of.lastOps(m), w, by), "%s shows %s in the field %s of %s, which %s had replaced", who, show.Text(w.Call.Value), show.Text(f), k, show.Write(by))

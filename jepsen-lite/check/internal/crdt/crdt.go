@@ -84,7 +84,7 @@ type typedChecker struct {
 }
 
 // checkTyped checks all keys of a conflict policy until a state is wrong. claim is the sentence for
-// a pass; it has places for the number of states and of keys.
+// a pass.
 func checkTyped(r *record.Record, policy, claim string, checkerOf func(record.Ref, *typedOps) typedChecker) verdict.Result {
 	var c verdict.Compared
 	keys, states := r.KeysOfPolicy(policy), 0
@@ -104,7 +104,7 @@ func checkTyped(r *record.Record, policy, claim string, checkerOf func(record.Re
 		states += replicas
 		compareTyped(r, &c, t)
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "answers and dumps", Sentence: fmt.Sprintf(claim, states, len(keys))}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "answers and dumps", Sentence: fmt.Sprintf("%s (%s of %s)", claim, show.Count(states, "state"), show.Count(len(keys), policy))}
 }
 
 // checkDumps checks the key on each replica that must hold it, by the operations up to the dumps.
@@ -155,10 +155,10 @@ func (t *typedOps) lastOps(m observation) []*history.Op {
 // delete may have seen may be missing. An increment that a delete has certainly seen must be
 // missing.
 func Counters(r *record.Record) verdict.Result {
-	return checkTyped(r, "counter", "%d observed values of %d counters match their increments and deletes", func(k record.Ref, t *typedOps) typedChecker {
+	return checkTyped(r, "counter", "every value matched the counter's increments and deletes", func(k record.Ref, t *typedOps) typedChecker {
 		return typedChecker{
 			answer: func(op *history.Op) *verdict.Violation {
-				return t.checkSum(k, observation{op, op.End}, sumSeen(op), "answered "+showSum(sumSeen(op)))
+				return t.checkSum(k, observation{op, op.End}, sumSeen(op), "returned "+showSum(sumSeen(op)))
 			},
 			dump: func(rep history.Replica, d *history.Dump) *verdict.Violation {
 				sum := new(big.Int)
@@ -216,5 +216,5 @@ func (t *typedOps) checkSum(k record.Ref, m observation, sum *big.Int, saw strin
 	if m.op != nil {
 		who = fmt.Sprintf("%s of %s at %s %s", m.op.Kind, k, show.Time(m.op.Start), saw)
 	}
-	return verdict.Violationf(t.lastOps(m), "%s for the counter %s; its increments and deletes come to %s at least and %s at most", who, k, least, most)
+	return verdict.Violationf(t.lastOps(m), "%s for the counter %s; its increments and deletes allow only %s to %s", who, k, least, most)
 }

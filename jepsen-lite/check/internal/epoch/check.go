@@ -46,7 +46,7 @@ func (x *Index) Check(timelines *record.Record) verdict.Result {
 	if v := x.checkClientsGoOn(); v != nil {
 		return v.Result("calls").With(c)
 	}
-	sentence := fmt.Sprintf("%d restores rolled back %d acknowledged writes; no revision was reused, and the clients noticed", len(x.h.Restores), x.takenBack())
+	sentence := fmt.Sprintf("%s rolled back %s; no revision was reused, and the clients were notified", show.Count(len(x.h.Restores), "restore"), show.Count(x.takenBack(), "acknowledged write"))
 	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "revisions", Sentence: sentence}
 }
 
@@ -194,7 +194,7 @@ func (x *Index) checkClientsGoOn() *verdict.Violation {
 		}
 		calls := refused[op.Process]
 		if len(calls) >= maxRefusals && calls[len(calls)-1].Start-calls[0].Start >= noticeTime {
-			return verdict.Violationf([]*history.Op{calls[0], op}, "client %d did not recover after a restore: from %s to %s it wrote and watched nothing, and %d calls were refused, the last with %s",
+			return verdict.Violationf([]*history.Op{calls[0], op}, "client %d did not recover after a restore: from %s to %s it wrote and watched nothing, and %d calls were rejected, the last with %s",
 				op.Process, show.Time(calls[0].Start), show.Time(op.Start), len(calls), show.Code(op))
 		}
 	}

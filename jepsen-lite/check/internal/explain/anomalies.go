@@ -56,7 +56,7 @@ func Failure(r, judged *record.Record, name string, res verdict.Result) *Story {
 			return s
 		}
 	}
-	t, sentence := newTeller(r, witness...), strings.ReplaceAll(res.Sentence, " ["+res.Stage+"]", "")
+	t, sentence := newTeller(r, witness...), res.Sentence
 	// The name of one key may begin with that of another.
 	slices.SortStableFunc(witness, func(a, b *history.Op) int { return len(b.Key) - len(a.Key) })
 	for _, op := range witness {

@@ -22,7 +22,7 @@ func conditions(op *history.Op) []history.Compare {
 // checkCAS checks the condition of a cas.
 func (l *Ledger) checkCAS(op *history.Op) *verdict.Violation {
 	if seen, refused := op.Seen(); refused && len(seen) > 0 && seen[0] == op.Expect {
-		return verdict.Violationf([]*history.Op{op}, "the cas at %s of %s from %s was refused, although the key had that value", show.Time(op.Start), record.KeyOf(op), show.Text(op.Expect))
+		return verdict.Violationf([]*history.Op{op}, "the cas at %s of %s from %s was rejected, although the key had that value", show.Time(op.Start), record.KeyOf(op), show.Text(op.Expect))
 	}
 	if !op.OK() || l.writerAt(op, record.Revision(op)) != op {
 		return nil
@@ -45,7 +45,7 @@ func (l *Ledger) checkTxn(op *history.Op) *verdict.Violation {
 			return v
 		}
 	} else if !slices.ContainsFunc(op.If, func(c history.Compare) bool { holds, known := l.compare(op, c, rev); return !holds || !known }) {
-		return verdict.Violationf([]*history.Op{op}, "the txn at %s (revision %d) did not hold, but all its comparisons do", show.Time(op.Start), record.Revision(op))
+		return verdict.Violationf([]*history.Op{op}, "the txn at %s (revision %d) ran its else branch, although all its comparisons were true", show.Time(op.Start), record.Revision(op))
 	}
 	wrote := map[string]bool{}
 	for i, s := range branch {

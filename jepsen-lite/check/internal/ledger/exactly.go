@@ -34,7 +34,7 @@ func ExactlyOnce(r *record.Record) verdict.Result {
 	}
 	return verdict.Result{
 		Verdict: verdict.Pass, Compared: c, Stage: "requests and counters",
-		Sentence: fmt.Sprintf("%d retried requests got their original responses; %d counters are the sums of their incrs", c.Repeats, counters),
+		Sentence: fmt.Sprintf("no write was applied twice (%s, %s)", show.Count(c.Repeats, "retried request"), show.Count(counters, "counter")),
 	}
 }
 
@@ -151,7 +151,7 @@ func (h *openIncrs) checkGap(k record.Ref, before, a *record.Act, missing int64)
 	if before != nil {
 		ops, prior = append(ops, before.Op), fmt.Sprintf("%s (revision %d)", before.Value, before.Rev)
 	}
-	return verdict.Violationf(ops, "incr of %s by %d at %s returned %s (revision %d) after %s: the acknowledged incrs leave a difference of %d, %d in all, and no selection of the incrs without outcome adds up to it (%d to %d)",
+	return verdict.Violationf(ops, "incr of %s by %d at %s returned %s (revision %d) after %s: the acknowledged incrs leave a difference of %d, %d in all, and no subset of the incrs with an unknown outcome adds up to it (%d to %d)",
 		k, a.Delta, show.Time(a.Op.Start), a.Value, a.Rev, prior, missing, h.used, can.least, can.most)
 }
 
@@ -171,7 +171,7 @@ func (h *openIncrs) checkReplicas(k record.Ref, replicas []history.Replica, last
 			if last != nil {
 				ops = append(ops, last.Op)
 			}
-			return verdict.Violationf(ops, "after the heal %s holds %s for the counter %s; the last acknowledged sum was %d, and no selection of the incrs without outcome adds up to the difference (%d to %d)",
+			return verdict.Violationf(ops, "after the heal %s holds %s for the counter %s; the last acknowledged sum was %d, and no subset of the incrs with an unknown outcome adds up to the difference (%d to %d)",
 				show.Text(rep.Node), show.Text(values[0]), k, was, can.least-h.used, can.most-h.used)
 		}
 	}

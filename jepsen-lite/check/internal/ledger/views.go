@@ -20,7 +20,7 @@ func (x *Index) Scans() verdict.Result {
 		}
 		l := x.ofOp(op)
 		if l == nil || op.Revision == nil {
-			return verdict.Result{Verdict: verdict.Unknown, Compared: c, Sentence: fmt.Sprintf("the %s at %s names no revision, or not its group of %s", op.Kind, show.Time(op.Start), show.Text(op.Keyspace)), Witness: []int64{op.ID}}
+			return verdict.Result{Verdict: verdict.Unknown, Compared: c, Sentence: fmt.Sprintf("the %s at %s lacks its revision or its group of %s", op.Kind, show.Time(op.Start), show.Text(op.Keyspace)), Witness: []int64{op.ID}}
 		}
 		c.Ops++
 		x.r.CountInFault(&c, op.Begin)

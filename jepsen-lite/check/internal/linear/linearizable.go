@@ -178,7 +178,7 @@ func combine(ds []decision, wrong *verdict.Violation) keyVerdict {
 func (ck *Checker) Linearizable() verdict.Result {
 	var c verdict.Compared
 	rulings := map[verdict.Verdict][]record.Ref{}
-	stages := map[string]int{}
+	stages := map[string]bool{}
 	proofs := map[string]verdict.Proof{}
 	var unsupported *verdict.Violation
 	for _, k := range ck.strongKeys() {
@@ -203,7 +203,7 @@ func (ck *Checker) Linearizable() verdict.Result {
 			ck.r.Count(&c, ck.r.ByKey[k], record.Strong)
 		}
 		rulings[out.verdict] = append(rulings[out.verdict], k)
-		stages[out.stage]++
+		stages[out.stage] = true
 	}
 	if unsupported != nil && len(rulings[verdict.Fail]) == 0 {
 		return verdict.Result{Verdict: verdict.Unknown, Sentence: unsupported.Sentence, Witness: unsupported.Witness()}
@@ -231,25 +231,20 @@ func (out keyVerdict) withGroupOrder(proof verdict.Proof, acts []record.Act, sev
 	return out
 }
 
-func (ck *Checker) summary(rulings map[verdict.Verdict][]record.Ref, stages map[string]int) verdict.Result {
+func (ck *Checker) summary(rulings map[verdict.Verdict][]record.Ref, stages map[string]bool) verdict.Result {
 	for _, v := range []verdict.Verdict{verdict.Fail, verdict.Invalid, verdict.Unknown} {
 		if len(rulings[v]) == 0 {
 			continue
 		}
 		out := ck.judgeKey(rulings[v][0])
-		res := verdict.Result{Verdict: v, Stage: out.stage, Sentence: fmt.Sprintf("%s: no order was found within %v, and it is not certain that there is none", rulings[v][0], ck.search.timeout)}
+		res := verdict.Result{Verdict: v, Stage: out.stage, Sentence: fmt.Sprintf("%s: the search for a valid order timed out after %v", rulings[v][0], ck.search.timeout)}
 		if out.found != nil {
 			res.Sentence, res.Witness = out.found.Text(), out.found.Witness()
 		}
 		if n := len(rulings[v]); n > 1 {
-			res.Sentence += fmt.Sprintf(" (and %d more keys)", n-1)
+			res.Sentence += fmt.Sprintf(" (and %s)", show.Count(n-1, "more key"))
 		}
-		res.Sentence += " [" + out.stage + "]"
 		return res
 	}
-	var how []string
-	for _, s := range slices.Sorted(maps.Keys(stages)) {
-		how = append(how, fmt.Sprintf("%d by %s", stages[s], s))
-	}
-	return verdict.Result{Verdict: verdict.Pass, Sentence: fmt.Sprintf("%d keys, each with an order that explains all responses: %s", len(rulings[verdict.Pass]), strings.Join(how, ", ")), Stage: strings.Join(slices.Sorted(maps.Keys(stages)), ", ")}
+	return verdict.Result{Verdict: verdict.Pass, Sentence: fmt.Sprintf("a single copy of the data could have given the same responses (%s)", show.Count(len(rulings[verdict.Pass]), "key")), Stage: strings.Join(slices.Sorted(maps.Keys(stages)), ", ")}
 }

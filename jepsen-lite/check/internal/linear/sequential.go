@@ -78,7 +78,7 @@ func (ck *Checker) checkSequential(space string, timeout time.Duration) verdict.
 	case proof.Proved:
 		return verdict.Result{Verdict: verdict.Pass, Stage: "revisions", Sentence: "the order of the revisions explains what every session saw"}
 	case ck.r.Rich[space]:
-		return verdict.Result{Verdict: verdict.Unknown, Sentence: fmt.Sprintf("%s holds more than registers, and its revisions show no order", show.Text(space))}
+		return verdict.Result{Verdict: verdict.Unknown, Sentence: fmt.Sprintf("%s has operations other than get, put, delete and cas, and its revisions show no order", show.Text(space))}
 	}
 	return ck.interleave(space, timeout)
 }
@@ -100,7 +100,7 @@ func (ck *Checker) interleave(space string, timeout time.Duration) verdict.Resul
 	start := time.Now()
 	switch s.run(acts) {
 	case linearize.Linearizable:
-		return verdict.Result{Verdict: verdict.Pass, Stage: "search", Sentence: fmt.Sprintf("one order explains all %d operations", len(acts)) + in(space)}
+		return verdict.Result{Verdict: verdict.Pass, Stage: "search", Sentence: "one order of the operations explains what every session saw" + in(space)}
 	case linearize.NotLinearizable:
 		s.timeout -= time.Since(start)
 		return s.unordered(acts).Result("search")
@@ -135,7 +135,7 @@ func (s searcher) unordered(acts []record.Act) *verdict.Violation {
 		says += fmt.Sprintf("%s (%s)", a.Describe(), show.Text(a.Ref().Key))
 		ops = append(ops, a.Op)
 	}
-	return verdict.Violationf(ops, "no one order explains what sessions did%s", says)
+	return verdict.Violationf(ops, "no single order explains what the sessions saw%s", says)
 }
 
 // maxTriedBytes limits the memory for visited states. A search that reaches it forgets them.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
@@ -61,10 +62,10 @@ func Check(h *history.History) verdict.Result {
 	} else if v := c.checkCalls(); v != nil {
 		res = v.Result("calls")
 	} else {
-		res.Sentence = fmt.Sprintf("%d of %d calls had to succeed, and writes had to become visible %d times, which took up to %v",
-			c.owedCalls, len(c.calls), c.owedSightings, c.slowest.Round(time.Millisecond))
+		res.Sentence = fmt.Sprintf("every call that the network allowed succeeded (%d of %d), and writes became visible within %v (%s)",
+			c.owedCalls, len(c.calls), c.slowest.Round(time.Millisecond), show.Count(c.owedSightings, "check"))
 		if c.tolerated > 0 {
-			res.Sentence += fmt.Sprintf("; %d brief violations do not count in real time", c.tolerated)
+			res.Sentence += fmt.Sprintf("; except for %s, which a run in real time tolerates", show.Count(c.tolerated, "brief violation"))
 		}
 	}
 	return res.With(verdict.Compared{Ops: c.owedCalls})

@@ -172,7 +172,7 @@ func (a *Act) Describe() string {
 // DescribeRead describes an act and what it read of its key.
 func (a *Act) DescribeRead() string {
 	if a.Op.Kind == history.CAS && a.Op.Unclear() {
-		return fmt.Sprintf("cas of %s at %s has no outcome, but its value was read, so it found %s", a.Ref(), show.Time(a.Op.Start), show.Text(a.Seen))
+		return fmt.Sprintf("cas of %s at %s has an unknown outcome, but its value was read, so it found %s", a.Ref(), show.Time(a.Op.Start), show.Text(a.Seen))
 	}
 	if a.Op.Kind != history.Scan && a.Op.Kind != history.Txn && !a.Adds {
 		return show.Read(a.Op)

@@ -313,7 +313,7 @@ func (r *Record) CheckFailedWrite(a *Act) *verdict.Violation {
 		return nil
 	}
 	if w := r.Writers[a.Ref()][a.Seen]; w != nil && w.Failed() {
-		return verdict.Violationf([]*history.Op{w, a.Op}, "%s, whose write was recorded fail (%s)", a.DescribeRead(), show.Code(w))
+		return verdict.Violationf([]*history.Op{w, a.Op}, "%s, whose write was reported as failed (%s)", a.DescribeRead(), show.Code(w))
 	}
 	return nil
 }

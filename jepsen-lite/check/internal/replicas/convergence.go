@@ -39,15 +39,12 @@ func (ck *Checker) Convergence() verdict.Result {
 		return unfitDump(unfit)
 	}
 	var c verdict.Compared
-	entries := 0
 	twice := map[string]bool{} // keyspaces with a group that was dumped from two nodes
 	for _, g := range groups {
 		if len(g.Replicas) > 1 {
 			twice[g.Keyspace] = true
 		}
-		n, v := ck.equal(g)
-		entries += n
-		if v != nil {
+		if v := ck.equal(g); v != nil {
 			return v.Result("dumps").With(c)
 		}
 	}
@@ -55,7 +52,7 @@ func (ck *Checker) Convergence() verdict.Result {
 		return verdict.Result{Verdict: verdict.Invalid, Sentence: "no group was dumped from two nodes, so there is nothing to compare", Compared: c}
 	}
 	c.Ops = ck.writesTo(twice)
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "dumps", Sentence: fmt.Sprintf("after %d writes, %d entries of %d groups are the same on every replica", c.Ops, entries, len(groups))}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "dumps", Sentence: fmt.Sprintf("all replicas had the same data at the end (%s)", show.Count(len(groups), "group"))}
 }
 
 // writesTo returns the number of writes that may have affected the dumps. The floor counts writes
@@ -97,7 +94,7 @@ func unfitDump(v *verdict.Violation) verdict.Result {
 }
 
 // equal compares each replica with the first, key by key.
-func (ck *Checker) equal(g record.Group) (compared int, v *verdict.Violation) {
+func (ck *Checker) equal(g record.Group) *verdict.Violation {
 	first := g.Replicas[0]
 	for _, rep := range g.Replicas[1:] {
 		describe := describeHeld
@@ -106,14 +103,13 @@ func (ck *Checker) equal(g record.Group) (compared int, v *verdict.Violation) {
 		}
 		for _, k := range union(first.Replica, rep.Replica) {
 			want, have := first.Entries[k], rep.Entries[k]
-			compared++
 			if a, b := describe(want), describe(have); a != b {
-				return compared, verdict.Violationf(ck.r.WritersOf(record.Ref{Keyspace: g.Keyspace, Key: k}, slices.Concat(record.ValuesIn(want), record.ValuesIn(have))), "after the heal %s holds %s for %s, and %s holds %s",
+				return verdict.Violationf(ck.r.WritersOf(record.Ref{Keyspace: g.Keyspace, Key: k}, slices.Concat(record.ValuesIn(want), record.ValuesIn(have))), "after the heal %s holds %s for %s, and %s holds %s",
 					show.Text(first.Node), a, record.Ref{Keyspace: g.Keyspace, Key: k}, show.Text(rep.Node), b)
 			}
 		}
 	}
-	return compared, nil
+	return nil
 }
 
 func union(a, b history.Replica) []string {

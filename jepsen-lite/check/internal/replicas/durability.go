@@ -1,7 +1,6 @@
 package replicas
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/linear"
@@ -15,11 +14,11 @@ import (
 // a later write that superseded it.
 func (ck *Checker) Durability() verdict.Result {
 	values := func(k record.Ref) int { return ck.acknowledged(k, false) }
-	return ck.checkReplicas(values, ck.lostWrite, "%d checks found each acknowledged write present or superseded")
+	return ck.checkReplicas(values, ck.lostWrite, "no acknowledged write was lost")
 }
 
 // checkReplicas checks what the replicas hold of each key after the heal. looked returns the number
-// of writes that are checked for a key, and well is the format of the sentence for a pass.
+// of writes that are checked for a key, and well is the sentence for a pass.
 func (ck *Checker) checkReplicas(looked func(record.Ref) int, wrong func(record.Ref, record.Dump) *verdict.Violation, well string) verdict.Result {
 	groups, unfit := ck.r.Groups()
 	if unfit != nil || len(groups) == 0 {
@@ -38,7 +37,7 @@ func (ck *Checker) checkReplicas(looked func(record.Ref) int, wrong func(record.
 			}
 		}
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "dumps", Sentence: fmt.Sprintf(well, c.Ops)}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "dumps", Sentence: well}
 }
 
 // determines reports whether the history determines what must be left of a key.
@@ -175,7 +174,7 @@ func (ck *Checker) superseded(k record.Ref, by ...*history.Op) map[*history.Op]b
 // in the context of a write that was acknowledged or is itself on the replica.
 func (ck *Checker) Resurrection() verdict.Result {
 	deletes := func(k record.Ref) int { return ck.acknowledged(k, true) }
-	return ck.checkReplicas(deletes, ck.resurrected, "%d checks of deleted keys found no value from before the delete")
+	return ck.checkReplicas(deletes, ck.resurrected, "no deleted value reappeared")
 }
 
 // resurrected looks for a value on a replica that had been deleted.
@@ -237,7 +236,7 @@ func (ck *Checker) mayShowLostDelete(read *history.Op) bool {
 // siblings keyspace until it is superseded. The checker durability does the same for all writes.
 // This one reports only writes that were lost while a concurrent one was kept.
 func (ck *Checker) Siblings() verdict.Result {
-	return ck.checkReplicas(ck.concurrentWrites, ck.lostSibling, "%d checks found each concurrent write present or superseded")
+	return ck.checkReplicas(ck.concurrentWrites, ck.lostSibling, "no concurrent write was dropped")
 }
 
 // concurrentWrites returns the number of acknowledged writes of a siblings keyspace that were

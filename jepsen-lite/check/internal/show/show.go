@@ -25,6 +25,14 @@ func All(values []string) string {
 	return strings.Join(out, ", ")
 }
 
+// Count formats a number with a noun whose plural ends in s.
+func Count(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
 // Key formats a key, after its keyspace if it has one.
 func Key(keyspace, key string) string {
 	if keyspace == "" {

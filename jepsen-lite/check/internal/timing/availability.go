@@ -70,7 +70,7 @@ func Availability(r *record.Record) verdict.Result {
 	}
 	for _, d := range duties {
 		if t := all[d]; t.refused() && all[callKind{"", d.keyspace, d.op, d.asks}].served {
-			v := verdict.Violationf([]*history.Op{t.first, t.last}, "%s none of %d calls was served, from %s to %s: %s on %s%s, which is served otherwise",
+			v := verdict.Violationf([]*history.Op{t.first, t.last}, "%s none of %d calls was served, from %s to %s: %s on %s%s, which succeeded elsewhere in the run",
 				d.where, t.calls, show.Time(t.first.Start), show.Time(t.last.Start), d.op, show.Text(d.keyspace), d.asks)
 			return v.Result("calls").With(c)
 		}
@@ -81,7 +81,7 @@ func Availability(r *record.Record) verdict.Result {
 	if v := cmp.Or(refusedSession(r), stuckWatch(r)); v != nil {
 		return v.Result("sessions").With(c)
 	}
-	sentence := fmt.Sprintf("%d calls during partitions and after the last heal, with no unexpected outage", owed)
+	sentence := fmt.Sprintf("there was no unexpected outage (%s during partitions and after the last heal)", show.Count(owed, "call"))
 	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "calls", Sentence: sentence + clientSummary(r)}
 }
 
@@ -389,5 +389,5 @@ func clientSummary(r *record.Record) string {
 	if calls == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; of %d calls without a session, %d gave up the order across keys", calls, unordered)
+	return fmt.Sprintf("; default sessions gave up the order across keys in %d of %s", unordered, show.Count(calls, "call"))
 }

@@ -67,7 +67,7 @@ func (s *session) refusedForOldLoss(r *record.Record, op *history.Op, unreachabl
 	if unreachable[s] = true; op.Code == store.SessionUnreachable && len(unreachable) < blockedCalls {
 		return nil
 	}
-	return verdict.Violationf(slices.Compact([]*history.Op{s.first, op}), "%s of %s at %s was refused (%s), although its session %s began at %s, more than %v after the last fault",
+	return verdict.Violationf(slices.Compact([]*history.Op{s.first, op}), "%s of %s at %s was rejected (%s), although its session %s began at %s, more than %v after the last fault",
 		op.Kind, record.KeyOf(op), show.Time(op.Start), show.Code(op), show.Text(op.Session), show.Time(s.first.Start), reorderTimeAfterLoss)
 }
 
@@ -78,7 +78,7 @@ func (s *session) refusedAgain(r *record.Record, op *history.Op) *verdict.Violat
 		for _, was := range s.givenUp {
 			same := was.Group == now.Group && was.Writer == now.Writer && was.UpTo == now.UpTo
 			if same && (was.Lost || whileDown(r, was.by, op)) && !recoveredBetween(r, now.Group, was.by, op) {
-				return verdict.Violationf([]*history.Op{was.by, op}, "%s of %s at %s was refused (%s) for the write %s:%d of group %s, which its session had given up at %s",
+				return verdict.Violationf([]*history.Op{was.by, op}, "%s of %s at %s was rejected (%s) for the write %s:%d of group %s, which its session had given up at %s",
 					op.Kind, record.KeyOf(op), show.Time(op.Start), show.Code(op), show.Text(now.Writer), now.UpTo, show.Text(now.Group), show.Time(was.by.Start))
 			}
 		}

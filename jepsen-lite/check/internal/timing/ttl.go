@@ -150,7 +150,7 @@ func tooEarly(k record.Ref, a *record.Act, lives []lifetime) (v *verdict.Violati
 	if last == nil {
 		return nil, false // no write had certainly happened before
 	}
-	return verdict.Violationf([]*history.Op{last.op, a.Op}, "%s at %s found nothing of %s; %s was put at %s for %v, and had not expired at %s",
+	return verdict.Violationf([]*history.Op{last.op, a.Op}, "%s at %s did not find %s; %s was put at %s with a TTL of %v, and had not expired at %s",
 		a.Op.Kind, show.Time(a.Op.Start), k, show.Text(last.op.Call.Value), show.Time(last.op.Start), last.ttl, show.Time(a.Op.Stop)), false
 }
 
@@ -168,7 +168,7 @@ func tooLate(r *record.Record, a *record.Act, lives []lifetime) *verdict.Violati
 			continue
 		}
 		if by := expiryDeadline(r, l, a.Call); a.Op.Start > by {
-			return verdict.Violationf([]*history.Op{l.op, a.Op}, "%s at %s found %s, put at %s for %v, and no fault had been in force since %s",
+			return verdict.Violationf([]*history.Op{l.op, a.Op}, "%s at %s found %s, put at %s with a TTL of %v, and no fault had been in force since %s",
 				a.Op.Kind, show.Time(a.Op.Start), show.Text(a.Seen), show.Time(l.op.Start), l.ttl, show.Time(by-2*l.ttl-ttlSlack))
 		}
 	}
@@ -226,7 +226,7 @@ func expiredOnReplica(r *record.Record, k record.Ref, lives []lifetime) *verdict
 		value := values[0]
 		for _, l := range lives {
 			if l.op.Call.Value == value && l.ttl > 0 && r.TimeOf(rep.Seq) > expiryDeadline(r, l, rep.Seq) {
-				return verdict.Violationf([]*history.Op{l.op}, "after the heal %s still holds %s of %s, put at %s for %v", show.Text(rep.Node), show.Text(value), k, show.Time(l.op.Start), l.ttl)
+				return verdict.Violationf([]*history.Op{l.op}, "after the heal %s still holds %s of %s, put at %s with a TTL of %v", show.Text(rep.Node), show.Text(value), k, show.Time(l.op.Start), l.ttl)
 			}
 		}
 	}
@@ -239,7 +239,7 @@ func ttlResult(c verdict.Compared, gone int) verdict.Result {
 	if gone == 0 {
 		return verdict.Result{Verdict: verdict.Invalid, Compared: c, Sentence: "no read found an expired key, so expiry was not tested"}
 	}
-	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "lives", Sentence: fmt.Sprintf("%d reads of keys with a TTL; %d found the key expired, none too early", c.Ops, gone)}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "lives", Sentence: fmt.Sprintf("no key expired early or reappeared (%s after expiry)", show.Count(gone, "read"))}
 }
 
 // maxWritePause is the longest time between two writes of a writingPeriod. During a longer pause the
@@ -286,7 +286,7 @@ func outlivedLeaders(r *record.Record, a *record.Act, lives []lifetime, periods 
 			}
 		}
 		if counted > l.ttl+ttlSlack {
-			return verdict.Violationf([]*history.Op{l.op, a.Op}, "%s at %s found %s, put at %s for %v, although leaders had committed writes for %v since %s",
+			return verdict.Violationf([]*history.Op{l.op, a.Op}, "%s at %s found %s, put at %s with a TTL of %v, although leaders had committed writes for %v since %s",
 				a.Op.Kind, show.Time(a.Op.Start), show.Text(a.Seen), show.Time(l.op.Start), l.ttl, counted.Round(time.Millisecond), show.Time(since))
 		}
 	}
