@@ -46,8 +46,8 @@ func (c *Client) compactIfDue(ctx context.Context, s *Session, keep uint64) {
 	}
 	s.mu.Lock()
 	size := s.tok.Size()
-	if mutant.ForgetGiveUp {
-		size.Groups += s.tok.GivenUp().Size().Groups
+	if !s.tok.GivenUp().Empty() && token.ShortensEarly(ctx) {
+		size.Groups *= 6 // tests must shorten it while other groups still depend on the given-up writes
 	}
 	last, limit := s.compaction, token.Full
 	if s.own != nil {
