@@ -280,7 +280,7 @@ func apart(key, other string) error {
 func shards(ks shard.Keyspace, prefix string, only *uint32) ([]uint32, error) {
 	switch {
 	case only != nil && *only >= ks.Groups:
-		return nil, invalid(fmt.Sprintf("keyspace %q has %d groups, numbered from 0; there is no group %d", ks.Name, ks.Groups, *only), "")
+		return nil, invalid(fmt.Sprintf("the last group of keyspace %q has the number %d; there is no group %d", ks.Name, ks.Groups-1, *only), "")
 	case only != nil && shard.Tagged(prefix) && ks.Shard(prefix) != *only:
 		return nil, invalid(fmt.Sprintf("the keys with prefix %.60q are in group %d, not %d", prefix, ks.Shard(prefix), *only), "")
 	case only != nil:

@@ -257,7 +257,7 @@ func (q Query) checkLevel() error {
 		return &Error{Code: Invalid, Msg: fmt.Sprintf("%v is not known", q.Level), Try: "one of " + strings.Join(LevelNames, ", ")}
 	}
 	if (q.Level == Bounded) != (q.Bound != 0) || q.Bound < 0 {
-		return &Error{Code: Invalid, Msg: fmt.Sprintf("level %v with the bound %v: bounded has a bound above zero, and no other level has", q.Level, q.Bound)}
+		return &Error{Code: Invalid, Msg: fmt.Sprintf("level %v with the bound %v: bounded needs a duration above zero, and other levels take none", q.Level, q.Bound)}
 	}
 	return nil
 }

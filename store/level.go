@@ -46,25 +46,23 @@ var levelNames = names[Level]{
 	Strong:         "strong",
 }
 
-// LevelNames lists the names that ParseLevel accepts, none before a weaker one.
+// LevelNames lists the names of the levels, none before a weaker one.
 var LevelNames = []string{"eventual", "bounded", "monotonic", "read-your-writes", "causal", "quorum", "strong"}
 
 func (l Level) String() string { return levelNames.format(l, "level") }
 
-// ParseLevel parses the name of a level. The empty string is the default level; an unknown name is
-// Invalid.
+var levelSynonyms = map[string]Level{"": LevelDefault, "linearizable": Strong, "monotonic-reads": Monotonic}
+
+// ParseLevel parses the name of a level. It also accepts linearizable for strong, and monotonic-reads for
+// monotonic. The empty string is the default level; an unknown name is Invalid.
 func ParseLevel(name string) (Level, error) {
-	if name == "" {
-		return LevelDefault, nil
+	if level, ok := levelSynonyms[name]; ok {
+		return level, nil
 	}
 	if level, ok := levelNames.parse(name); ok {
 		return level, nil
 	}
-	return 0, &Error{
-		Code: Invalid,
-		Msg:  fmt.Sprintf("level %q is not known", name),
-		Try:  "one of " + strings.Join(LevelNames, ", ") + ", which is linearizable",
-	}
+	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("level %q is not known", name), Try: "one of " + strings.Join(LevelNames, ", ")}
 }
 
 // ParseLevelBound parses a level with its bound, such as bounded:2s.
@@ -74,15 +72,15 @@ func ParseLevelBound(text string) (Level, time.Duration, error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	if bounded != (level == Bounded) {
-		return 0, 0, &Error{Code: Invalid, Msg: fmt.Sprintf("level %q: bounded has a bound, and no other level has", text), Try: "bounded:2s"}
+	if bounded && level != Bounded {
+		return 0, 0, &Error{Code: Invalid, Msg: fmt.Sprintf("level %q: only bounded takes a duration", text), Try: level.String() + ", or bounded:2s"}
 	}
-	if !bounded {
+	if level != Bounded {
 		return level, 0, nil
 	}
 	bound, err := time.ParseDuration(rest)
 	if err != nil || bound <= 0 {
-		return 0, 0, &Error{Code: Invalid, Msg: fmt.Sprintf("level %q: %q is not a duration above zero", text, rest), Try: "bounded:2s"}
+		return 0, 0, &Error{Code: Invalid, Msg: fmt.Sprintf("level %q needs a duration above zero, such as bounded:2s", text), Try: "bounded:2s"}
 	}
 	return level, bound, nil
 }

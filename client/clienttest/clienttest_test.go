@@ -162,6 +162,19 @@ func TestCutsAndIsolationsAddUp(t *testing.T) {
 	})
 }
 
+func TestCutTakesLinks(t *testing.T) {
+	clienttest.Bubble(t, func(t *testing.T) {
+		c := cluster(t, 3)
+		at := c.At("n1")
+		c.Cut("n1->n2,n3")
+		if _, err := at.Keyspace("orders").Put(t.Context(), "k", nil); err == nil {
+			t.Error("n1 accepted a write, although it can send nothing")
+		}
+		c.Heal()
+		put(t, at, "orders", "k", "v", client.WithTimeout(time.Minute))
+	})
+}
+
 func TestSlowLinksMakeAWriteSlow(t *testing.T) {
 	clienttest.Bubble(t, func(t *testing.T) {
 		c := cluster(t, 3)

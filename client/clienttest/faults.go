@@ -13,6 +13,7 @@ import (
 // The names of faults in a history.
 const (
 	faultPartition = "partition"
+	faultOneWay    = "oneway"
 	faultDelay     = "delay"
 	faultKill      = "kill"
 	faultNarrow    = "narrow"
@@ -24,9 +25,13 @@ const (
 
 // Cut creates a network partition: in Cut("n1|n2,n3") the two sides cannot reach each other. Every node must be named
 // once. It replaces earlier partitions. Messages between the sides get no error: they wait, as in a network that drops
-// packets, and arrive after Heal.
+// packets, and arrive after Heal. With an arrow, as in Cut("n1->n2"), it adds a cut of those links, which lasts until Heal.
 func (c *Cluster) Cut(sides string) {
 	c.t.Helper()
+	if strings.Contains(sides, "->") {
+		c.degrade(faultOneWay, sides, "", link.Rule{Action: link.Hole})
+		return
+	}
 	cuts, err := link.ParsePartition(sides, c.Nodes())
 	c.must(err)
 	c.cuts = cuts
@@ -74,7 +79,7 @@ func (c *Cluster) degrade(fault, links, detail string, rule link.Rule) {
 	c.setRules()
 }
 
-// SlowDisk adds a delay to each sync of a running node's log.
+// SlowDisk adds a delay to each sync of a running node's log, like the faults slow-disk and disk-slow.
 func (c *Cluster) SlowDisk(node string, delay time.Duration) {
 	c.t.Helper()
 	if delay <= 0 {
@@ -89,7 +94,7 @@ func (c *Cluster) SlowDisk(node string, delay time.Duration) {
 func (c *Cluster) Heal() {
 	c.t.Helper()
 	c.cuts, c.slow = nil, nil
-	for _, fault := range []string{faultPartition, faultDelay, faultNarrow, faultUplink, faultMTU, faultFirewall, faultSlowDisk} {
+	for _, fault := range []string{faultPartition, faultOneWay, faultDelay, faultNarrow, faultUplink, faultMTU, faultFirewall, faultSlowDisk} {
 		c.log.EndFaults(fault, "")
 	}
 	for _, node := range c.Nodes() {
@@ -110,7 +115,7 @@ func (c *Cluster) Stop(node string) {
 	c.must(c.nodes.Stop(c.t.Context(), node))
 }
 
-// Kill stops a node like a power failure: data that was not synced to its disk is lost.
+// Kill crashes a node like a power failure: data that was not synced to its disk is lost.
 func (c *Cluster) Kill(node string) {
 	c.t.Helper()
 	c.log.BeginFault(faultKill, node)

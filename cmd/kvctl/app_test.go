@@ -64,6 +64,11 @@ func TestAlmostACommand(t *testing.T) {
 		"logs":           "kvctl cluster logs",
 		"nonsense":       "kvctl help",
 
+		"cluster destroy tour": "kvctl cluster destroy --name tour",
+		"put orders/42 -5":     "-- -5 at the end of the command; two dashes end the flags",
+		"net skew n1 -1.5s":    "-- -1.5s at the end of the command; two dashes end the flags",
+		"put orders/42 -x5":    "kvctl put --help",
+
 		"get keyspaces":               "kvctl keyspace list",
 		"get nodes":                   "kvctl node list",
 		"set orders/k v":              "kvctl put orders/k VALUE",

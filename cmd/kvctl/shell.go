@@ -9,12 +9,14 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 )
 
 // executeInShell runs a line of the demo's shell, or its request for completions.
-func executeInShell(ctx context.Context, ui *cli.Console, demo localcluster.Cluster, args []string) {
+func executeInShell(ctx context.Context, ui *cli.Console, demo localcluster.Cluster, session *target.Session, args []string) {
 	a := newApp(ui, demo)
+	a.target.Session = session
 	if len(args) > 1 && args[0] == cobra.ShellCompNoDescRequestCmd && !a.canComplete(args[1:]) {
 		return
 	}

@@ -66,9 +66,9 @@ func TestWhatPeopleTypeWorksOrShowsTheSpelling(t *testing.T) {
 		{"keyspace create carts --mode ap", 0, ``},
 		{"keyspace ls", 0, `\norders +cp`},
 
-		{"put orders/eu/1 v --ttl 1d", 0, `gone in 24h0m0s`},
+		{"put orders/eu/1 v --ttl 1d", 0, `expires in 24h0m0s`},
 		{"ttl orders/eu/1 --at n1", 0, `^(23h59|24h0m)`},
-		{"ttl set orders/eu/1 2d", 0, `gone in 48h0m0s`},
+		{"ttl set orders/eu/1 2d", 0, `expires in 48h0m0s`},
 		{"txn orders --then put_eu/2_v_ttl_3d --then get_eu/2", 0, `expires in 7[12]h`},
 		{"lease grant orders 1d --key k", 0, ``},
 		{"get orders/eu/1 --level bounded:1d", 0, `^v\n`},

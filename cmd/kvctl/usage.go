@@ -47,16 +47,16 @@ func (a *app) usageError(root *cobra.Command, args []string, err error) error {
 }
 
 // flagError returns the error for an invalid flag. If only the value is invalid, the error names the
-// type that the flag takes.
+// type that the flag takes. A negative number looks like a flag, and gets its own hint.
 func flagError(cmd *cobra.Command, err error) error {
 	e := &store.Error{Code: store.Invalid, Msg: err.Error(), Try: cmd.CommandPath() + " --help"}
-	bad, ok := errors.AsType[*pflag.InvalidValueError](err)
-	if !ok {
-		return e
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && strings.IndexAny(unknown.GetSpecifiedShortnames(), "0123456789.") == 0 {
+		number := "-" + unknown.GetSpecifiedShortnames()
+		e.Msg, e.Try = number+" was read as a flag", "-- "+number+" at the end of the command; two dashes end the flags"
 	}
 	takes := map[string]string{"duration": "a time such as 500ms, 5s or 1d", "float64": "a number", "int": "a whole number", "int64": "a whole number", "uint64": "a whole number"}
-	if what := takes[bad.GetFlag().Value.Type()]; what != "" {
-		e.Msg = fmt.Sprintf("--%s takes %s, not %q", bad.GetFlag().Name, what, bad.GetValue())
+	if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok && takes[bad.GetFlag().Value.Type()] != "" {
+		e.Msg = fmt.Sprintf("--%s takes %s, not %q", bad.GetFlag().Name, takes[bad.GetFlag().Value.Type()], bad.GetValue())
 	}
 	return e
 }

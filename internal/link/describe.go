@@ -80,6 +80,54 @@ func DescribeRules(rules []Rule, nodes []string) string {
 	return strings.Join(parts, ", ")
 }
 
+// Sentences describes the rules in plain sentences. A partition takes one, and so does a fault that all links share.
+func Sentences(rules []Rule, nodes []string) (sentences []string) {
+	cuts, rest := splitCuts(rules)
+	if sides := sidesOf(cuts, nodes); len(sides) > 1 {
+		sentences = []string{"Network partition: " + strings.NewReplacer(",", ", ", "|", " | ").Replace(FormatPartition(sides...)) + "."}
+	} else {
+		rest = slices.Clone(rules)
+	}
+	for len(rest) > 0 {
+		sentence, others := describeFirst(rest, len(nodes))
+		sentences, rest = append(sentences, sentence), others
+	}
+	return sentences
+}
+
+// describeFirst describes the first rule, together with its opposite direction or with all links if they have
+// the same fault. It returns the rules that remain.
+func describeFirst(rules []Rule, nodes int) (sentence string, rest []Rule) {
+	first := rules[0]
+	effect := effectOf(first)
+	rest = slices.DeleteFunc(slices.Clone(rules), func(r Rule) bool { return effectOf(r) == effect })
+	if len(rules)-len(rest) == nodes*(nodes-1) || first.From == Any && first.To == Any {
+		return "Every link " + effect + ".", rest
+	}
+	back := first
+	back.From, back.To = first.To, first.From
+	rest = slices.DeleteFunc(rules[1:], func(r Rule) bool { return r == back })
+	name := strings.NewReplacer(Any, "any node").Replace
+	if len(rest) < len(rules)-1 {
+		return fmt.Sprintf("The link between %s and %s %s.", name(first.From), name(first.To), effect), rest
+	}
+	return fmt.Sprintf("The link from %s to %s %s.", name(first.From), name(first.To), effect), rest
+}
+
+// effectOf returns the effect of a rule as the end of a sentence about its link.
+func effectOf(r Rule) string {
+	r.From, r.To, r.Kind = "", "", 0
+	switch {
+	case r.Action != Pass:
+		return "is " + r.Describe()
+	case r == Rule{Delay: r.Delay}:
+		return fmt.Sprintf("has a delay of %g ms", float64(r.Delay.Microseconds())/1000)
+	case r == Rule{Loss: r.Loss}:
+		return fmt.Sprintf("loses %.3g%% of its packets", r.Loss*100)
+	}
+	return "is slow (" + r.Describe() + ")"
+}
+
 // splitCuts separates the rules that drop everything from all others.
 func splitCuts(rules []Rule) (cuts, rest []Rule) {
 	for _, r := range rules {

@@ -68,11 +68,11 @@ func holes(nodes []string, cut func(a, b string) bool) []Rule {
 	return rules
 }
 
-// ParseLinks parses a set of links: "n1->n2" is one direction, "n1<->n2" both, and "n1,n2,n3" all
+// ParseLinks parses a set of links: "n1->n2" is one direction, "n1<->n2" or "n1|n2" both, and "n1,n2,n3" all
 // among them. Either side may be a list or "*". It returns each pair once, in the order of the
 // nodes, and none from a node to itself.
 func ParseLinks(spec string, nodes []string) ([]Pair, error) {
-	left, right, both := cutArrow(spec)
+	left, right, both := cutArrow(strings.Replace(spec, "|", "<->", 1))
 	from, err := linkEnd(spec, left, nodes)
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func ParseLinks(spec string, nodes []string) ([]Pair, error) {
 	return pairs, nil
 }
 
-const tryLinks = "n1->n2, n1<->n2,n3, n1,n2,n3 (all among them), or * for every node"
+const tryLinks = `the links in quotes: "n1->n2" (one direction), "n1<->n2,n3" (both), "n1,n2,n3" (all among them) or "*" (all)`
 
 func cutArrow(spec string) (left, right string, both bool) {
 	if left, right, ok := strings.Cut(spec, "<->"); ok {
@@ -145,13 +145,13 @@ func unknownNode(name string, nodes []string) string {
 	return fmt.Sprintf("there is no node %q, only %s", name, strings.Join(nodes, ", "))
 }
 
-// examplePartition returns a partition of the nodes for an error message.
+// examplePartition returns the hint for an invalid partition. It has quotes, because a shell takes | for a pipe.
 func examplePartition(nodes []string) string {
 	if len(nodes) < 2 {
 		return "a partition needs two nodes"
 	}
 	half := len(nodes) / 2
-	return FormatPartition(nodes[:half], nodes[half:])
+	return fmt.Sprintf("all sides in one pair of quotes: %q", FormatPartition(nodes[:half], nodes[half:]))
 }
 
 // With returns the current rules with others added. A new rule replaces one with the same kind of

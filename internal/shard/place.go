@@ -19,8 +19,8 @@ func Place(t Topology, alive func(node string) bool, replicas, groups int, leade
 	case replicas > nodes:
 		return nil, &store.Error{
 			Code: store.Invalid,
-			Msg:  fmt.Sprintf("%d replicas were asked for, the cluster has %d nodes", replicas, nodes),
-			Try:  fmt.Sprintf("at most %d replicas, or more nodes first", nodes),
+			Msg:  fmt.Sprintf("%d replicas need as many nodes, and the cluster has %d", replicas, nodes),
+			Try:  fmt.Sprintf("a replication factor of at most %d, or more nodes first", nodes),
 		}
 	}
 	held, first := make([]int, len(l.nodes)), make([]int, len(l.nodes))

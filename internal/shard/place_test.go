@@ -115,7 +115,7 @@ func TestPlaceBeginsWithTheFirstNodes(t *testing.T) {
 
 func TestPlaceRefusesWhatTheClusterCannotHold(t *testing.T) {
 	_, err := Place(cluster(Member, Member), everybody, 3, 1, "")
-	if !errors.Is(err, store.Invalid) || !strings.Contains(err.Error(), "3 replicas were asked for, the cluster has 2 nodes") {
+	if !errors.Is(err, store.Invalid) || !strings.Contains(err.Error(), "3 replicas need as many nodes, and the cluster has 2") {
 		t.Errorf("error is %v", err)
 	}
 	for _, bad := range [][2]int{{0, 1}, {1, 0}, {-1, 1}} {

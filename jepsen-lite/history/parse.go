@@ -139,7 +139,7 @@ func (c *Call) check() error {
 	case c.Kind == DeletePrefix && (c.Prefix == "" || c.Key != ""):
 		return fmt.Errorf("a %s needs a prefix and no key", c.Kind)
 	}
-	if err := levelKnown(c.Level); err != nil {
+	if err := c.normalizeLevel(); err != nil {
 		return err
 	}
 	if c.Kind == Txn {
@@ -148,13 +148,14 @@ func (c *Call) check() error {
 	return nil
 }
 
-// levelKnown returns an error for an unknown level. No checker would check its reads, so they would
-// pass. The name may have a bound after it.
-func levelKnown(level string) error {
-	if i := strings.IndexAny(level, ":("); i >= 0 {
-		level = level[:i]
+// normalizeLevel replaces a synonym by the name of its level, and returns an error for an unknown level. No
+// checker would check such reads, so they would pass. The name may have a bound after it.
+func (c *Call) normalizeLevel() error {
+	end := strings.IndexAny(c.Level+":", ":(")
+	level, err := store.ParseLevel(c.Level[:end])
+	if level != store.LevelDefault {
+		c.Level = level.String() + c.Level[end:]
 	}
-	_, err := store.ParseLevel(level)
 	return err
 }
 

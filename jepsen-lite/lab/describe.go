@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/inside"
 	"github.com/dialkv/dialkv/internal/teaching/anomaly"
 	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/internal/text/synonym"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -16,7 +17,7 @@ import (
 func (r Result) Function() string {
 	provider, _ := r.Activity["provider"].(map[string]any)
 	name, _ := provider["func"].(string)
-	return name
+	return synonym.Resolve(name, FunctionNames()...)
 }
 
 // Describe returns what the activity did and its answer, in plain English. For await, it describes the

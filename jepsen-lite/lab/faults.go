@@ -140,15 +140,15 @@ func heal(ctx context.Context, c *call) (any, error) {
 	c.world.rules = rules
 	c.world.mu.Unlock()
 	if len(rules) > 0 {
-		return "some links are whole", nil
+		return "links healed; other faults remain", nil
 	}
 	c.endFaults(func(f openFault) bool {
 		return slices.Contains([]string{nemesis.Partition, nemesis.OneWay, nemesis.Delay, nemesis.Bandwidth, "drop"}, f.name)
 	})
 	if why := c.world.awaitReplication(ctx); why != "" {
-		return "every link is whole; " + why, nil
+		return "network healed; " + why, nil
 	}
-	return "every link is whole", nil
+	return "network healed", nil
 }
 
 // eachNode calls do for every node that the argument node names, and stops at the first error.

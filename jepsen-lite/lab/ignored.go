@@ -9,7 +9,7 @@ import (
 )
 
 // sessionLevels promise something only about the earlier operations of a session.
-var sessionLevels = []string{store.Monotonic.String(), store.ReadYourWrites.String(), store.Causal.String()}
+var sessionLevels = []store.Level{store.Monotonic, store.ReadYourWrites, store.Causal}
 
 // findIgnored records a warning for each word of a valid experiment that has no effect. These are not errors,
 // because files of earlier releases must still run.
@@ -47,7 +47,7 @@ func (r *reader) findIgnored(e *Experiment) {
 func (r *reader) findIgnoredArguments(a *Activity, args values) {
 	switch a.function() {
 	case "get", "scan":
-		if level := args.text("level"); slices.Contains(sessionLevels, level) && args.text("session") == "" {
+		if level, _ := store.ParseLevel(args.text("level")); slices.Contains(sessionLevels, level) && args.text("session") == "" {
 			r.warnf(a.line, "level %s has no effect without a session; add session: %s to this step and the earlier ones", level, clientName(args))
 		}
 	case "incr":

@@ -14,6 +14,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/teaching/anomaly"
+	"github.com/dialkv/dialkv/internal/text/synonym"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/workload"
 	"github.com/dialkv/dialkv/store"
@@ -295,7 +296,7 @@ func FunctionNames() []string {
 }
 
 func functionNamed(name string) *function {
-	all := functions()
+	all, name := functions(), synonym.Resolve(name, FunctionNames()...)
 	if i := slices.IndexFunc(all, func(f function) bool { return f.name == name }); i >= 0 {
 		return &all[i]
 	}

@@ -27,7 +27,7 @@ func TestMistakeGetsOneErrorWithTheRightSpelling(t *testing.T) {
 		"pauses: {after: 2s}":                 "sleep",
 		"sleep: 2 seconds":                    "500ms",
 		"put: {key: notes/k, value: v, w: 3}": "local, majority or all",
-		"get: {key: notes/k, level: linearizable}": "strong, which is linearizable",
+		"get: {key: notes/k, level: serializable}": "quorum, strong",
 		"get: {key: notes/k, level: bounded}":      "bounded:2s",
 		"put: notes/k":                             "{key: …}",
 		"heal: n1<->n2":                            "{links: …}",

@@ -48,7 +48,7 @@ func (r Result) Outline() string {
 		words = append(words, fmt.Sprint(value))
 	}
 	for _, f := range []struct{ name, format string }{
-		{"level_served", "at %v"}, {"node", "by %v"}, {"acked", "held by %v"}, {"fence", "fence %v"},
+		{"level_served", "at %v"}, {"node", "by %v"}, {"acked", "stored on %v of the replicas"}, {"fence", "fence %v"},
 	} {
 		if v := m[f.name]; v != nil && v != "" {
 			words = append(words, fmt.Sprintf(f.format, v))

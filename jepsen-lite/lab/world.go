@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 	"github.com/dialkv/dialkv/store"
@@ -123,7 +124,7 @@ func newWorld(c Cluster) *world {
 func (w *world) create(ctx context.Context, needs *Needs) error {
 	nodes := w.cluster.Nodes()
 	if len(nodes) != needs.Nodes {
-		return &store.Error{Code: store.Invalid, Op: "lab", Msg: fmt.Sprintf("the experiment needs %d nodes, but the cluster has %d", needs.Nodes, len(nodes))}
+		return &store.Error{Code: store.Invalid, Op: "lab", Msg: fmt.Sprintf("the experiment needs %s, but the cluster has %d", format.Count(needs.Nodes, "node"), len(nodes))}
 	}
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/synonym"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis/internal/operator"
 	"github.com/dialkv/dialkv/store"
@@ -38,7 +39,7 @@ func ParseEvents(list string) ([]string, error) {
 	}
 	var events []string
 	for name := range strings.SplitSeq(list, ",") {
-		if name = strings.TrimSpace(name); !slices.Contains(events, name) {
+		if name = synonym.Resolve(strings.TrimSpace(name), Events...); !slices.Contains(events, name) {
 			events = append(events, name)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/text/synonym"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -20,7 +21,7 @@ func Parse(list string) ([]string, error) {
 	}
 	var faults []string
 	for name := range strings.SplitSeq(list, ",") {
-		name = strings.TrimSpace(name)
+		name = synonym.Resolve(strings.TrimSpace(name), Names...)
 		switch {
 		case !slices.Contains(Names, name):
 			return nil, unknown(name)

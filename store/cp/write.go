@@ -149,10 +149,13 @@ func (r *Replica) admit(ctx context.Context, c store.Command) error {
 
 // checkCommand returns an error if c is invalid, or has options of ap keyspaces.
 func checkCommand(c store.Command) error {
-	if c.Context != nil || c.Blind || c.InheritExpiry || c.W != store.WDefault {
+	if c.W != store.WDefault {
+		return &store.Error{Code: store.Unsupported, Msg: "w applies only to ap keyspaces; this one is cp, and always writes to a majority", Try: "the same write without the option w"}
+	}
+	if c.Context != nil || c.Blind || c.InheritExpiry {
 		return &store.Error{
-			Code: store.Unsupported, Msg: "a causal context, a blind write, an inherited expiry time and w belong to ap keyspaces",
-			Try: "a condition on the value or the revision instead",
+			Code: store.Unsupported, Msg: "contexts, blind writes and inherited TTLs apply only to ap keyspaces; this one is cp",
+			Try: "the same write without that option; to detect concurrent writes, add a condition on the revision",
 		}
 	}
 	if c.Field != "" {

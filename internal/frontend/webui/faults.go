@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/text/synonym"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -31,6 +32,7 @@ func (p *Page) changeLinks(r *http.Request, in linksRequest) (any, error) {
 	if err := p.checkOffered("links"); err != nil {
 		return nil, err
 	}
+	in.Do = synonym.Resolve(in.Do, "delay", "drop")
 	ctx := r.Context()
 	select {
 	case p.changingLinks <- struct{}{}:
@@ -146,6 +148,7 @@ type nodeRequest struct {
 // changeNode carries out the request and waits until it has taken effect. After a restart the node
 // is ready.
 func (p *Page) changeNode(r *http.Request, in nodeRequest) (any, error) {
+	in.Do = synonym.Resolve(in.Do, "kill")
 	if err := p.checkOffered(in.Do); err != nil {
 		return nil, err
 	}

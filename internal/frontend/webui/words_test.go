@@ -33,7 +33,7 @@ func TestLinksAreDescribedInSentences(t *testing.T) {
 
 func TestReasonsNameNoGroups(t *testing.T) {
 	got := plainReasons([]string{"catalog group 1/0 has no leader", "orders group 2/0: no leader is known", "carts group 3/1: it has not started"})
-	if want := []string{"it knows no leader", "carts: it has not started"}; !slices.Equal(got, want) {
+	if want := []string{"no leader is known", "carts: it has not started"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

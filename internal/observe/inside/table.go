@@ -92,6 +92,15 @@ func (e Entry) cells(key string) (command, operands string) {
 	return command, operands
 }
 
+// FormatVector returns a version vector as {n1: 1, n2: 0}, with an entry for each key of actors.
+func FormatVector(vector, actors map[string]uint64) string {
+	var counts []string
+	for _, actor := range slices.Sorted(maps.Keys(actors)) {
+		counts = append(counts, fmt.Sprintf("%s: %d", actor, vector[actor]))
+	}
+	return "{" + strings.Join(counts, ", ") + "}"
+}
+
 // vectorRows returns a header and a row for each replica. All vectors have the same actors in the same order.
 func vectorRows(replicas []Replica) [][]string {
 	actors := map[string]uint64{}
@@ -105,17 +114,14 @@ func vectorRows(replicas []Replica) [][]string {
 		if r.Problem != "" {
 			continue
 		}
-		var counts, values []string
-		for _, actor := range slices.Sorted(maps.Keys(actors)) {
-			counts = append(counts, fmt.Sprintf("%s: %d", actor, r.Vector[actor]))
-		}
+		var values []string
 		for _, s := range r.Siblings {
 			values = append(values, fmt.Sprintf("“%s” %s", cell(s.Value), s.Dot))
 		}
 		if r.MoreSiblings > 0 {
 			values = append(values, fmt.Sprint(r.MoreSiblings, " more"))
 		}
-		rows = append(rows, []string{r.Node, "{" + strings.Join(counts, ", ") + "}", cmp.Or(strings.Join(values, ", "), "no value")})
+		rows = append(rows, []string{r.Node, FormatVector(r.Vector, actors), cmp.Or(strings.Join(values, ", "), "no value")})
 	}
 	return rows
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -119,7 +120,7 @@ func report(ctx context.Context, c Cluster, name string, progress func(string)) 
 		for sleep.For(ctx, time.Second) == nil {
 			s, _ := clusterstate.Status(ctx, c, name, askWait) // nil if the node does not answer
 			if n := len(s.GetReplicas()) - 1; n > 0 {          // one is of the catalog, which goes last
-				progress(fmt.Sprintf("%s still has %d replicas to give away", name, n))
+				progress(fmt.Sprintf("%s still has %s to give away", name, format.Count(n, "replica")))
 			}
 		}
 	}()

@@ -21,6 +21,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -141,7 +142,7 @@ func (r *Registry) resolve(e *Entry, cfg StartConfig) error {
 	if cfg.Nodes != 0 && cfg.Nodes != len(e.Nodes) {
 		return &store.Error{
 			Code: store.Invalid,
-			Msg:  fmt.Sprintf("cluster %s has %d nodes, not %d", e.Name, len(e.Nodes), cfg.Nodes),
+			Msg:  fmt.Sprintf("cluster %s has %s, not %d", e.Name, format.Count(len(e.Nodes), "node"), cfg.Nodes),
 			Try:  "kvctl cluster start without -n, or another --name",
 		}
 	}

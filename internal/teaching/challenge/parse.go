@@ -13,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/dialkv/dialkv/internal/text/synonym"
 	"github.com/dialkv/dialkv/internal/yamlfile"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
@@ -80,10 +81,26 @@ func decode(file string, r io.Reader, into any) (*validator, error) {
 	}
 	decoder := yaml.NewDecoder(bytes.NewReader(doc.Text)) // Node.Decode would accept unknown fields
 	decoder.KnownFields(true)
-	if err := decoder.Decode(into); err != nil {
+	replaceSynonyms(doc.Root, "")
+	if err := cmp.Or(decoder.Decode(into), doc.Root.Decode(into)); err != nil {
 		return nil, yamlError(file, err)
 	}
 	return &validator{file: file, root: doc.Root}, nil
+}
+
+// replaceSynonyms gives all levels and verbs their usual names. n is the value of field, or an element of it.
+func replaceSynonyms(n *yaml.Node, field string) {
+	if level, _ := store.ParseLevel(n.Value); level != store.LevelDefault && (field == "level" || field == "levels") {
+		n.Value = level.String()
+	} else if field == "do" || field == "allow" {
+		n.Value = synonym.Resolve(n.Value, string(Cut))
+	}
+	for i, inner := range n.Content {
+		if n.Kind == yaml.MappingNode {
+			field = n.Content[i-i%2].Value
+		}
+		replaceSynonyms(inner, field)
+	}
 }
 
 // yamlRewrites replace the names of Go types in the errors of the decoder.

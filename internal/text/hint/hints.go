@@ -79,7 +79,7 @@ var (
 var (
 	NeedsContext = define(texts{
 		Wire:  "--context with that of a read, or --blind",
-		Kvctl: "--context with the context of a read, or --blind",
+		Kvctl: `--context with the "context" that kvctl get KEYSPACE/KEY -o json prints, to replace the value; or put --blind, to add a second one`,
 		Go:    "client.WithContext with the Item.Context of a read, or client.Blind",
 		HTTP:  "the Kv-Context of a GET",
 	})

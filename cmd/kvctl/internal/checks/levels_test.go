@@ -102,7 +102,7 @@ func TestLevelsAdvisesNoHigherRateOnABusyMachine(t *testing.T) {
 
 func TestWrongSettingsAreRefusedWithAHint(t *testing.T) {
 	for args, hint := range map[string]string{
-		"run --mode ap --level strong": "--mode cp", "run --mode cp --w all": "--mode ap", "run --level linearizable": "strong",
+		"run --mode ap --level strong": "--mode cp", "run --mode cp --w all": "--mode ap", "run --level serializable": "strong",
 		"run -w majority": "--w majority", "run --w bank": "-w bank", "run --w 3": "majority", "run --mode ca": "cp",
 		"run -w bank --level eventual": "register", "run --swarm --mode ap": "without --mode", "run --mode ap --entry redis": "--entry client",
 		"run --claim nonsense": "linearizable", "replay x --all-reads": "--claim",

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/text/synonym"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -43,6 +43,11 @@ func Group(use, short string, below ...*cobra.Command) *cobra.Command {
 		}
 		return cmd.Parent().FlagErrorFunc()(at, err)
 	})
+	for _, name := range slices.Concat(synonym.Faults...) {
+		if i := slices.Index(names, synonym.Resolve(name, names...)); i >= 0 && names[i] != name {
+			below[i].Aliases = append(below[i].Aliases, name)
+		}
+	}
 	cmd.AddCommand(below...)
 	return cmd
 }
@@ -54,11 +59,11 @@ func RangeArgs(least, most int) cobra.PositionalArgs {
 		if len(args) >= least && (most < 0 || len(args) <= most) {
 			return nil
 		}
-		return NoteQuotes(strings.Join(args, " "), &store.Error{
-			Code: store.Invalid,
-			Msg:  "wrong number of arguments for " + cmd.CommandPath() + ": " + strconv.Itoa(len(args)),
-			Try:  cmd.UseLine(),
-		})
+		try := cmd.UseLine()
+		if most == 0 && len(args) == 1 && cmd.InheritedFlags().Lookup("name") != nil {
+			try = cmd.CommandPath() + " --name " + args[0]
+		}
+		return NoteQuotes(strings.Join(args, " "), Invalid("wrong number of arguments for %s: %d", try, cmd.CommandPath(), len(args)))
 	}
 }
 

@@ -54,3 +54,20 @@ func TestSplitWords(t *testing.T) {
 		}
 	}
 }
+
+func TestProseWrapsBetweenWords(t *testing.T) {
+	for _, c := range []struct {
+		prefix, text string
+		width        int
+		want         string
+	}{
+		{"", "one two three", 7, "one two\nthree"},
+		{"  ? ", "one two three", 11, "  ? one two\n    three"},
+		{"", "größe größe größe", 11, "größe größe\ngröße"},
+		{"  ", "unbreakable a", 5, "  unbreakable\n  a"},
+	} {
+		if got := Wrap(c.prefix, c.text, c.width); got != c.want {
+			t.Errorf("%q at %d: got %q, want %q", c.text, c.width, got, c.want)
+		}
+	}
+}

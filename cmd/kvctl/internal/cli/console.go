@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"unicode"
 	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/mattn/go-isatty"
 
@@ -165,3 +166,17 @@ func escapeControls(text string, escape func(rune) string) string {
 
 // isControl reports whether r controls a terminal or changes the direction of the text.
 func isControl(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
+
+// Wrap breaks text into lines of at most width characters. The first line begins with prefix, and the others
+// with as many spaces. A longer word gets a line of its own.
+func Wrap(prefix, text string, width int) string {
+	var lines []string
+	line, indent, empty := prefix, strings.Repeat(" ", utf8.RuneCountInString(prefix)), true
+	for word := range strings.FieldsSeq(text) {
+		if !empty && utf8.RuneCountInString(line+word) > width {
+			lines, line = append(lines, strings.TrimRight(line, " ")), indent
+		}
+		line, empty = line+word+" ", false
+	}
+	return strings.Join(append(lines, strings.TrimRight(line, " ")), "\n")
+}

@@ -19,7 +19,9 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/internal/observe/inside"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -41,12 +43,14 @@ type access struct {
 	target *target.Selector
 
 	at, session string
+	level       string        // of reads
 	timeout     time.Duration // 0 is no limit
 	flagGiven   func(name string) bool
 	explain     bool
 	echo        *tracing.Echo // the trace of the call; nil without --trace
 
-	file *target.Session // nil without --session
+	file   *target.Session // that of --session or of the demo's shell; otherwise nil
+	actors *inside.Actors  // set by the first --explain of an ap replica
 }
 
 // patience is the default --timeout of an operation. It is that of the client, which extends it while data moves.
@@ -71,9 +75,21 @@ func (d *access) explainFlag(cmd *cobra.Command) {
 // printProof explains which replica answered, if --explain was given. JSON output has the proof
 // already.
 func (d *access) printProof(proof replies.Proof) {
-	if d.explain && !d.ui.WantsJSON() {
-		fmt.Fprintln(d.ui.Err, explain(proof))
+	if !d.explain || d.ui.WantsJSON() {
+		return
 	}
+	if proof.Vector != "" {
+		if d.actors == nil {
+			d.actors = new(inside.Actors)
+			_ = d.target.With(func(c localcluster.Cluster) error { // after an error, actors are shown by their IDs
+				target.ReportedState(d.target.Context, c).LearnActors(d.actors)
+				return nil
+			})
+		}
+		vector, _ := d.actors.Vector(proof.Vector)
+		proof.Vector = inside.FormatVector(vector, vector)
+	}
+	fmt.Fprintln(d.ui.Err, explain(proof))
 }
 
 // enter opens a client and calls do with the keyspace. do must call settle before it prints an
@@ -87,6 +103,8 @@ func (d *access) enter(ctx context.Context, keyspace string, do func(*client.Cli
 		}
 		if err = do(c, c.Keyspace(keyspace), opts); errors.Is(err, store.NoSuchKeyspace) && !d.ui.WantsJSON() {
 			d.noteKeyspaces(keyspace)
+		} else if d.file != nil && d.session == "" && (errors.Is(err, store.SessionUnreachable) || errors.Is(err, store.WritesLost) || errors.Is(err, store.TokenMismatch)) {
+			d.ui.Progress("or try: new-session; the commands of this shell share one session")
 		}
 		return err
 	})
@@ -115,11 +133,13 @@ func (d *access) options(c *client.Client) (opts []client.Option, err error) {
 	if d.timeout > 0 && (d.timeout != patience || d.flagGiven("timeout")) {
 		opts = append(opts, client.WithTimeout(d.timeout))
 	}
-	if d.session == "" {
-		return opts, nil
+	if d.file = d.target.Session; d.session != "" {
+		d.file, err = target.OpenSession(d.session)
+	} else if l, _ := store.ParseLevel(d.level); d.file == nil && (l == store.Causal || l == store.ReadYourWrites || l == store.Monotonic) {
+		d.ui.Progress("warning: level %s has no effect without a session; add --session FILE to this command and the earlier ones", l)
 	}
-	if d.file, err = target.OpenSession(d.session); err != nil {
-		return nil, err
+	if d.file == nil {
+		return opts, err
 	}
 	live, err := d.file.Resume(c)
 	if err != nil {
@@ -148,7 +168,7 @@ func (d *access) checkTimeout(forever bool) error {
 	return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--timeout %v must be above 0", d.timeout), Try: "--timeout 2s"}
 }
 
-const levelUsage = "strong, quorum, causal, read-your-writes, monotonic, bounded:2s or eventual; without --session each command is a session of its own (default: strong on cp, causal on ap)"
+const levelUsage = "strong (linearizable), quorum, bounded:2s, eventual, or with --session: causal, read-your-writes, monotonic (default: strong on cp, causal on ap)"
 
 // levelFlag adds --level.
 func levelFlag(cmd *cobra.Command, level *string) {

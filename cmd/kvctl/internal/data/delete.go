@@ -100,7 +100,7 @@ func (o *operation) deleteEach(ctx context.Context, k *client.Keyspace, keys []s
 	for i, key := range keys {
 		o.key = key
 		noteStar(o.ui, "delete", o.keyspace, "key", key)
-		more, err := o.writeOptions(k)
+		more, err := o.writeOptions(ctx, k)
 		if err != nil {
 			return count, err
 		}
@@ -214,7 +214,7 @@ func (d *prefixDelete) ask(ctx context.Context, k *client.Keyspace, opts []clien
 
 // deleteAll deletes the keys, and reports its progress meanwhile.
 func (d *prefixDelete) deleteAll(ctx context.Context, k *client.Keyspace, opts []client.Option) error {
-	more, err := d.writeOptions(k)
+	more, err := d.writeOptions(ctx, k)
 	if err != nil {
 		return err
 	}

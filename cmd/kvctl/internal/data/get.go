@@ -76,7 +76,7 @@ func (o *operation) getPrefix(ctx context.Context, args []string, exact *exactVa
 	if len(args) > 1 || exact.wanted() || o.echo != nil {
 		return cli.Invalid("--prefix reads one range, without --raw, --file and --trace", "kvctl scan "+keyspace+" --prefix "+prefix)
 	}
-	s := &scan{access: o.access, level: o.level, group: -1}
+	s := &scan{access: o.access, group: -1}
 	s.q.Prefix, s.q.KeysOnly = prefix, keysOnly
 	return s.run(ctx, keyspace)
 }

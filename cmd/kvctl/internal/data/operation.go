@@ -25,7 +25,6 @@ const errAbsent = cli.ExitStatus(3)
 type operation struct {
 	access
 	keyspace, key string
-	level         string       // of reads
 	policy        store.Policy // of the keyspace; set by a read
 	writing
 }
@@ -124,8 +123,8 @@ func (o *operation) places(command string, args []string) (keys []string, err er
 
 func (o *operation) name() string { return o.keyspace + "/" + o.key }
 
-func (o *operation) writeOptions(k *client.Keyspace) ([]client.Option, error) {
-	opts, err := o.apOptions()
+func (o *operation) writeOptions(ctx context.Context, k *client.Keyspace) ([]client.Option, error) {
+	opts, err := o.apOptions(ctx, k)
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +149,7 @@ func (o *operation) writeOptions(k *client.Keyspace) ([]client.Option, error) {
 	return addFence(opts, o.fence)
 }
 
-func (o *operation) apOptions() (opts []client.Option, err error) {
+func (o *operation) apOptions(ctx context.Context, k *client.Keyspace) (opts []client.Option, err error) {
 	w, err := store.ParseW(o.w)
 	if err != nil {
 		return nil, err
@@ -158,7 +157,7 @@ func (o *operation) apOptions() (opts []client.Option, err error) {
 	if w != store.WDefault {
 		opts = append(opts, client.WithW(w))
 	}
-	context, err := o.readContext()
+	context, err := o.readContext(ctx, k)
 	switch {
 	case err != nil:
 		return nil, err
@@ -173,11 +172,13 @@ func (o *operation) apOptions() (opts []client.Option, err error) {
 }
 
 // readContext returns the context given with --context or, if there is none, the one that the
-// session has saved for the key.
-func (o *operation) readContext() ([]byte, error) {
+// session has saved for the key. The demo's shell uses saved contexts only where a write needs one.
+func (o *operation) readContext(ctx context.Context, k *client.Keyspace) ([]byte, error) {
 	text := o.context
 	if text == "" && o.file != nil {
-		text = o.file.Context(o.name())
+		if policy, _ := k.Policy(ctx); o.session != "" || policy == store.Siblings { // the write reports an error
+			text = o.file.Context(o.name())
+		}
 	}
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil {
@@ -245,22 +246,22 @@ func writeReply(result client.Result, err error) *reply {
 	return r
 }
 
-// explain describes in words which replica answered, at which level, and how old the answer may be.
+// explain describes in words which replica responded, at which level, and how stale its data may be.
 func explain(r replies.Proof) string {
 	if r.Node == "" {
-		return "no node answered"
+		return "no node responded"
 	}
-	s := fmt.Sprintf("answered by %s, %s of group %s", r.Node, r.Role, r.Group)
+	s := fmt.Sprintf("served by %s, %s of group %s", r.Node, r.Role, r.Group)
 	if r.Term > 0 {
 		s += fmt.Sprintf(" in term %d", r.Term)
 	}
 	if r.Vector != "" {
-		s += ", which has applied " + r.Vector
+		s += ", at version " + r.Vector
 	}
 	if r.LevelServed != "" {
-		s += fmt.Sprintf("\nasked %s, served %s", r.LevelAsked, r.LevelServed)
-		if *r.Degraded {
-			s += " (degraded)"
+		s += "\nconsistency level: " + r.LevelServed
+		if r.LevelServed != r.LevelAsked {
+			s += ", in place of " + r.LevelAsked
 		}
 	}
 	if r.WaitedMS != nil && *r.WaitedMS > 0 {
@@ -269,10 +270,12 @@ func explain(r replies.Proof) string {
 			s += " for " + r.WaitedFor
 		}
 	}
-	if r.StalenessMS != nil {
-		s += fmt.Sprintf("\nat most %.3f ms old when the node took the read", *r.StalenessMS)
+	if r.StalenessMS != nil && *r.StalenessMS == 0 {
+		s += "\nup to date"
+	} else if r.StalenessMS != nil {
+		s += fmt.Sprintf("\nmay lack the writes of the last %.3f ms", *r.StalenessMS)
 	} else if r.LevelServed != "" {
-		s += "\nhow old it may be cannot be bounded: no proof of freshness yet"
+		s += "\nmay be stale: the replica does not know how far behind it is"
 	}
 	return s
 }

@@ -2,14 +2,12 @@ package data
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strconv"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
@@ -91,11 +89,11 @@ func (o *operation) put(r *reply) {
 	switch {
 	case o.keepTTL && r.Lease == 0:
 	case o.ttl > 0 && r.Lease == 0:
-		text += fmt.Sprintf(", gone in %v unless it is put again", o.ttl)
+		text += fmt.Sprintf(", expires in %v unless it is put again", o.ttl)
 	case o.ttl > 0:
-		text += fmt.Sprintf(", gone in %v unless it is put again (lease %d)", o.ttl, r.Lease)
+		text += fmt.Sprintf(", expires in %v unless it is put again (lease %d)", o.ttl, r.Lease)
 	case o.lease > 0:
-		text += fmt.Sprintf(", gone when lease %d ends", o.lease)
+		text += fmt.Sprintf(", expires with lease %d", o.lease)
 	}
 	fmt.Fprintln(o.ui.Out, text)
 }
@@ -113,7 +111,7 @@ func (o *operation) write(ctx context.Context, place string, do writeFunc, table
 		return err
 	}
 	return o.call(ctx, func(k *client.Keyspace, opts []client.Option) (*reply, []byte, error) {
-		more, err := o.writeOptions(k)
+		more, err := o.writeOptions(ctx, k)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -131,13 +129,15 @@ func (o *operation) wrote(r *reply) { fmt.Fprintln(o.ui.Out, done(r)) }
 
 // done describes the result of a write.
 func done(r *reply) string {
-	if r.Revision == nil {
-		return fmt.Sprintf("ok, held by %d of the %d replicas asked for", *r.Acked, *r.Wanted)
-	}
-	if *r.Replaced == 0 {
+	switch {
+	case r.Revision == nil && *r.Acked > 1:
+		return fmt.Sprintf("ok, stored on %d replicas", *r.Acked)
+	case r.Revision == nil:
+		return "ok, stored on " + r.Node + " (any other replicas get it in the background)"
+	case *r.Replaced == 0:
 		return fmt.Sprintf("ok, revision %d", *r.Revision)
 	}
-	return fmt.Sprintf("ok, revision %d, replaced %d", *r.Revision, *r.Replaced)
+	return fmt.Sprintf("ok, revision %d, replaced revision %d", *r.Revision, *r.Replaced)
 }
 
 // CAS returns the command kvctl cas.
@@ -184,12 +184,6 @@ func (cs *Commands) Incr() *cobra.Command {
 	o.wFlag(cmd)
 	cmd.Flags().DurationVar(&o.ttl, "ttl", 0, "cp: delete the key after this time; without it the key keeps its TTL or lease")
 	cmd.Flags().BoolVar(&o.keepTTL, "keep-ttl", false, "cp: --ttl applies only to a new key")
-	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		if _, badValue := errors.AsType[*pflag.InvalidValueError](err); badValue {
-			return cmd.Parent().FlagErrorFunc()(cmd, err)
-		}
-		return &store.Error{Code: store.Invalid, Msg: err.Error(), Try: cmd.CommandPath() + " KEYSPACE/KEY -- -30 for a negative number; " + cmd.CommandPath() + " --help"}
-	})
 	return cmd
 }
 
@@ -206,11 +200,9 @@ func (o *operation) incr(ctx context.Context, place string, delta int64) error {
 // noNumber adds a hint to the error of an increment whose stored value, or whose sum, is not a
 // 64-bit integer. It returns other errors unchanged.
 func noNumber(err error, where string) error {
-	var e *store.Error
-	if !errors.As(err, &e) || e.Code != store.Invalid || e.Try != "" {
-		return err
-	}
-	out := *e
-	out.Try = "kvctl get " + where + "; the value and the sum must be 64-bit integers"
-	return &out
+	return withHint(err, func(e *store.Error) {
+		if e.Code == store.Invalid && e.Try == "" {
+			e.Try = "kvctl get " + where + "; the value and the sum must be 64-bit integers"
+		}
+	})
 }

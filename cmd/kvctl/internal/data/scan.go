@@ -25,8 +25,7 @@ type scan struct {
 	access
 	keyspace string
 	q        store.Query // Limit is for the whole scan and may exceed the size of a page
-	level    string
-	group    int // shard, -1 for all
+	group    int         // shard, -1 for all
 }
 
 // scanLine is the line of a key in -o json.

@@ -86,7 +86,7 @@ func (cs *Commands) ttlSetCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return o.changeTTL(cmd, args[0], fmt.Sprint("gone in ", ttl), func(ctx context.Context, k *client.Keyspace, opts []client.Option) (client.Result, error) {
+			return o.changeTTL(cmd, args[0], fmt.Sprint("expires in ", ttl), func(ctx context.Context, k *client.Keyspace, opts []client.Option) (client.Result, error) {
 				return k.SetTTL(ctx, o.key, ttl, opts...)
 			})
 		},

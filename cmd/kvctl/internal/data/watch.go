@@ -194,7 +194,7 @@ func (w *watching) follow(ctx context.Context, stream *client.Watch) error {
 		}
 		switch {
 		case err != nil && ctx.Err() != nil && w.most > 0 && errors.Is(ctx.Err(), context.DeadlineExceeded):
-			return &store.Error{Code: store.Unavailable, Op: "watch", Msg: fmt.Sprintf("%d of %d changes came in time", w.count, w.most), Try: "a longer --timeout"}
+			return &store.Error{Code: store.Unavailable, Op: "watch", Msg: fmt.Sprintf("the timeout passed after %s; --count is %d", format.Count(w.count, "change"), w.most), Try: "a longer --timeout"}
 		case err != nil && ctx.Err() != nil:
 			return nil
 		case err != nil:

@@ -2,6 +2,7 @@
 package faults
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,7 +75,8 @@ func (cs *Commands) setFaults(ctx context.Context, c localcluster.Cluster, rules
 	if err := c.SetFaults(ctx, rules); err != nil {
 		return err
 	}
-	return cs.ui.Show(map[string]any{"rules": clusterstate.LinkRules(rules)}, func() { cs.ruleTable(rules) })
+	text := cmp.Or(strings.Join(link.Sentences(rules, c.Nodes()), "\n"), "Network healed: all links work.")
+	return cs.ui.Show(map[string]any{"rules": clusterstate.LinkRules(rules)}, func() { fmt.Fprintln(cs.ui.Out, text) })
 }
 
 func partition(now []link.Rule, args, nodes []string) ([]link.Rule, error) {
@@ -172,8 +174,15 @@ func (cs *Commands) netShowCommand() *cobra.Command {
 			}
 			met := effects(ctx, c)
 			return cs.ui.Show(map[string]any{"rules": clusterstate.LinkRules(rules), "nodes": met}, func() {
-				cs.ruleTable(rules)
-				rows := [][]string{{"NODE", "RULES", "HELD", "DELAYED", "CLOCK"}}
+				rows := [][]string{{"FROM", "TO", "WHAT"}}
+				for _, r := range rules {
+					rows = append(rows, []string{r.From, r.To, r.Describe()})
+				}
+				if len(rules) == 0 {
+					rows = [][]string{{"no network faults are injected"}}
+				}
+				cs.ui.Table(rows)
+				rows = [][]string{{"NODE", "RULES", "HELD", "DELAYED", "CLOCK"}}
 				for _, n := range met {
 					rows = append(rows, []string{n.Node, strconv.Itoa(n.Rules), strconv.FormatUint(n.Held, 10), strconv.FormatUint(n.Delayed, 10), skewText(time.Duration(n.SkewMS * float64(time.Millisecond)))})
 				}
@@ -209,20 +218,8 @@ func faults(ctx context.Context, c localcluster.Cluster) ([]link.Rule, error) {
 	return nil, &store.Error{Code: store.Unavailable, Msg: "no node responds"}
 }
 
-func (cs *Commands) ruleTable(rules []link.Rule) {
-	if len(rules) == 0 {
-		fmt.Fprintln(cs.ui.Out, "every link is whole")
-		return
-	}
-	rows := [][]string{{"FROM", "TO", "WHAT"}}
-	for _, r := range rules {
-		rows = append(rows, []string{r.From, r.To, r.Describe()})
-	}
-	cs.ui.Table(rows)
-}
-
 func (cs *Commands) skewCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return &cobra.Command{
 		Use: "skew NODE TIME", Short: "skew the wall clock of a node; 0 corrects it", Args: cli.RangeArgs(2, 2),
 		Example: `  kvctl net skew n2 +30s
   kvctl net skew n2 -- -30s
@@ -242,10 +239,6 @@ func (cs *Commands) skewCommand() *cobra.Command {
 			})
 		},
 	}
-	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return &store.Error{Code: store.Invalid, Msg: err.Error(), Try: cmd.CommandPath() + " NODE -- -30s for a clock that is behind; " + cmd.CommandPath() + " --help"}
-	})
-	return cmd
 }
 
 func setClock(ctx context.Context, c localcluster.Cluster, node string, ahead time.Duration) error {

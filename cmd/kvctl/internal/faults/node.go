@@ -24,16 +24,25 @@ import (
 
 // Node returns the command kvctl node. Its subcommands begin with list and end with recovery.
 func (cs *Commands) Node(list, recovery *cobra.Command) *cobra.Command {
-	return cli.Group("node", "list, stop, restart and drain nodes",
+	return cli.Group("node", "list, kill, start, restart and drain nodes",
 		list,
 		cs.breakCommand("kill", "kill nodes, like kill -9", "killed", localcluster.Cluster.Kill),
 		cs.breakCommand("pause", "pause nodes, like SIGSTOP", "paused", localcluster.Cluster.Pause),
 		cs.breakCommand("resume", "resume paused nodes", "resumed", localcluster.Cluster.Resume),
 		cs.breakCommand("restart", "restart nodes with the data on their disks", "restarted", localcluster.Cluster.Restart),
+		cs.breakCommand("start", "start nodes that are down, and leave the others alone", "running", startIfDown),
 		cs.drainCommand(),
 		cs.transferCommand(),
 		recovery,
 	)
+}
+
+func startIfDown(c localcluster.Cluster, ctx context.Context, name string) error {
+	s, err := target.Survey(ctx, c)
+	if err != nil || slices.ContainsFunc(s.Nodes, func(n clusterstate.Node) bool { return n.ID == name && (n.Status != nil || n.PID != 0) }) {
+		return err
+	}
+	return c.Restart(ctx, name)
 }
 
 func (cs *Commands) breakCommand(use, short, done string, do func(localcluster.Cluster, context.Context, string) error) *cobra.Command {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -161,7 +162,7 @@ func Measure(ctx context.Context, c Cluster, cfg Config) (Result, error) {
 			usual := store.LevelDefault.Or(mode)
 			b.level, b.load.at = usual.String(), []client.Option{client.At(usual)}
 		}
-		b.Progress("%s, %s, %d clients%s: %v", b.level, b.load, b.Clients, b.paced(), b.Time)
+		b.Progress("%s, %s, %s%s: %v", b.level, b.load, format.Count(b.Clients, "client"), b.paced(), b.Time)
 		run, err := b.run(ctx)
 		if err != nil {
 			return Result{}, err

@@ -85,8 +85,8 @@ func (cs *Commands) start(ctx context.Context, name string, cfg localcluster.Sta
 		return err
 	}
 	return cs.ui.Show(status, func() {
-		fmt.Fprintf(cs.ui.Out, "%s cluster %s: %d nodes in %s\n", cs.ui.Green("✓"), cfg.Name, len(status.Nodes), format.Duration(time.Since(began)))
-		cs.nodeTable(status.Nodes)
+		fmt.Fprintf(cs.ui.Out, "%s cluster %s: %s in %s\n", cs.ui.Green("✓"), cfg.Name, format.Count(len(status.Nodes), "node"), format.Duration(time.Since(began)))
+		cs.nodeTable(status.Nodes, true)
 		cs.printConnect(status.Connect)
 	})
 }
@@ -97,15 +97,11 @@ func (cs *Commands) stopCommand() *cobra.Command {
 		Example: `  kvctl cluster stop
   kvctl cluster stop --name test`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			p, err := cs.target.Procs(target.NameFlag(cmd))
+			p, e, err := cs.entry(cmd)
 			if err != nil {
 				return err
 			}
 			if err := p.Close(); err != nil {
-				return err
-			}
-			e, err := p.Entry()
-			if err != nil {
 				return err
 			}
 			return cs.ui.Show(map[string]string{"name": e.Name, "state": "stopped"}, func() {

@@ -75,7 +75,7 @@ func survey(ctx context.Context, c localcluster.Cluster) (statusJSON, error) {
 		user = files.Config().Certificates[0].Leaf.Subject.CommonName
 	}
 	info.Node, info.Page, info.API, info.Redis = n.ID, n.Page, n.API, n.Redis
-	info.Commands = info.commands(selection, user)
+	info.Commands = info.commands(n.GRPC, selection, user)
 	if len(state.Keyspaces) == 0 {
 		info.Commands.Keyspace = "kvctl keyspace create app --mode cp" + selection
 	}
@@ -94,8 +94,8 @@ func servingNode(s clusterstate.State) (clusterstate.Node, bool) {
 
 // commands returns a command for each address. selection has the flags that select the cluster, and user is empty
 // if the cluster has no users. An address that is not on loopback gets no command, because it needs TLS.
-func (c *connectInfo) commands(selection, user string) (try commands) {
-	try.Seeds = "kvctl keyspace list --seeds " + strings.Join(c.Seeds, ",")
+func (c *connectInfo) commands(seed, selection, user string) (try commands) {
+	try.Seeds = "kvctl keyspace list --seeds " + seed
 	curl, redis := "curl ", "redis-cli "
 	if user != "" {
 		try.Token = "TOKEN=$(kvctl user token " + shellWord(user) + selection + ")"
@@ -144,7 +144,7 @@ func (cs *Commands) printConnect(c *connectInfo) {
 	}
 	for _, row := range []struct{ name, addr, command string }{
 		{"seeds", strings.Join(c.Seeds, ","), c.Commands.Seeds},
-		{"page", page, c.Commands.Page},
+		{"web UI", page, c.Commands.Page},
 		{"HTTP", c.API, c.Commands.API},
 		{"Redis", c.Redis, c.Commands.Redis},
 	} {

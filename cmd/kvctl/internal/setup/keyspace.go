@@ -179,7 +179,7 @@ func checkCreate(cmd *cobra.Command, r *kvpb.CreateKeyspaceRequest, replicas, gr
 		return err
 	}
 	if cmd.Flags().Changed("replicas") && replicas < 1 || groups < 1 {
-		return &store.Error{Code: store.Invalid, Keyspace: r.Name, Msg: fmt.Sprintf("%d replicas of %d groups, both must be at least 1", replicas, groups), Try: "--replicas 3 --groups 1"}
+		return &store.Error{Code: store.Invalid, Keyspace: r.Name, Msg: fmt.Sprintf("--replicas is %d and --groups is %d; both must be at least 1", replicas, groups), Try: "--replicas 3 --groups 1"}
 	}
 	r.Replicas, r.Groups = uint32(replicas), uint32(groups)
 	return nil
@@ -334,8 +334,12 @@ func (cs *Commands) describeKeyspace(k shard.Keyspace, sized keyspaceJSON) {
 		rows = append(rows, []string{name, level.PACELC(k.Mode)})
 	}
 	cs.ui.Table(rows)
+	fmt.Fprintln(cs.ui.Out, `
+In a partition, PC reads fail rather than return stale data, and PA reads stay available.
+"Sticky" reads do so if the session stays with its replica, and bounded:d reads for the duration d.
+Otherwise, EC reads wait for other nodes to be consistent, and EL reads prefer low latency.`)
 	if k.Mode == store.CP {
-		fmt.Fprintln(cs.ui.Out, "\nWrites need a majority. So as a system, the keyspace with EL reads is PC/EL.")
+		fmt.Fprintln(cs.ui.Out, "Writes need a majority. So as a system, the keyspace with EL reads is PC/EL.")
 	}
 }
 

@@ -108,7 +108,7 @@ func (cs *Commands) scrub(ctx context.Context, c localcluster.Cluster, name stri
 		if err != nil {
 			return out, err
 		}
-		cs.ui.Progress("group %s: %d keys on %s compared, %s", found.ID, found.Keys, strings.Join(found.Replicas, ", "), differing(found))
+		cs.ui.Progress("group %s: %s on %s compared, %s", found.ID, format.Count(int(found.Keys), "key"), strings.Join(found.Replicas, ", "), differing(found))
 		if len(found.Differ) > 0 {
 			out.Verdict = "fail"
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -34,7 +35,7 @@ func (cs *Commands) Status(use string) *cobra.Command {
 				return err
 			}
 			return cs.ui.Show(status, func() {
-				cs.statusTable(status.State)
+				cs.statusTable(status.State, injectedFaults(ctx, c, status.Nodes))
 				cs.printConnect(status.Connect)
 			})
 		}),
@@ -52,14 +53,22 @@ func (cs *Commands) NodeList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return cs.ui.Show(map[string]any{"nodes": status.Nodes}, func() { cs.nodeTable(status.Nodes) })
+			return cs.ui.Show(map[string]any{"nodes": status.Nodes}, func() { cs.nodeTable(status.Nodes, true) })
 		}),
 	}
 }
 
-func (cs *Commands) statusTable(s clusterstate.State) {
+func (cs *Commands) statusTable(s clusterstate.State, faults []string) {
 	fmt.Fprintf(cs.ui.Out, "cluster %s\n", s.Name)
-	cs.nodeTable(s.Nodes)
+	cs.nodeTable(s.Nodes, false)
+	for _, n := range s.Nodes {
+		if len(n.Reasons) > 0 {
+			fmt.Fprintln(cs.ui.Out, cli.Wrap(n.ID+": ", strings.Join(n.Reasons, "; "), 100))
+		}
+	}
+	if len(faults) > 0 {
+		fmt.Fprintln(cs.ui.Out, cli.Wrap("injected faults: ", strings.Join(faults, " ")+" To remove them: kvctl net heal", 100))
+	}
 	if s.Upgrading {
 		fmt.Fprintf(cs.ui.Out, "the upgrade is not finished (cluster version %d); ", s.ClusterVersion)
 		fmt.Fprintln(cs.ui.Out, "when all nodes run this release: kvctl cluster upgrade")
@@ -102,19 +111,12 @@ func (cs *Commands) losses(keyspaces []clusterstate.Keyspace) {
 		for _, g := range k.Groups {
 			for _, r := range g.Replicas {
 				if r.Lost > 0 {
-					fmt.Fprintf(cs.ui.Out, "%s group %s at %s: %s that it held in memory %s gone after %s\n", k.Name, g.ID, r.Node,
-						format.Count(int(r.Lost), "write"), isAre(r.Lost), format.Count(int(r.Emptied), "restart"))
+					fmt.Fprintf(cs.ui.Out, "%s group %s at %s: lost %s from memory in %s\n", k.Name, g.ID, r.Node,
+						format.Count(int(r.Lost), "write"), format.Count(int(r.Emptied), "restart"))
 				}
 			}
 		}
 	}
-}
-
-func isAre(n uint64) string {
-	if n == 1 {
-		return "is"
-	}
-	return "are"
 }
 
 func replicaList(g clusterstate.Group) string {
@@ -138,7 +140,7 @@ func replicaList(g clusterstate.Group) string {
 	return strings.Join(names, ",")
 }
 
-func (cs *Commands) nodeTable(nodes []clusterstate.Node) {
+func (cs *Commands) nodeTable(nodes []clusterstate.Node, withReasons bool) {
 	rows := [][]string{{"NODE", "STATE", "PID", "GRPC", "GROUPS"}}
 	for _, n := range nodes {
 		state := n.State
@@ -147,12 +149,25 @@ func (cs *Commands) nodeTable(nodes []clusterstate.Node) {
 		} else if n.Drained {
 			state += " (drained)"
 		}
-		if len(n.Reasons) > 0 {
+		if withReasons && len(n.Reasons) > 0 {
 			state += " (" + strings.Join(n.Reasons, ", ") + ")"
 		}
 		rows = append(rows, []string{n.ID, state, format.NumberOrDash(n.PID), n.GRPC, strconv.Itoa(n.Groups)})
 	}
 	cs.ui.Table(rows)
+}
+
+// injectedFaults describes the network faults and clock skews that the responding nodes report.
+func injectedFaults(ctx context.Context, c localcluster.Cluster, nodes []clusterstate.Node) (sentences []string) {
+	var rules []link.Rule
+	for _, n := range slices.DeleteFunc(slices.Clone(nodes), func(n clusterstate.Node) bool { return n.Status == nil }) {
+		f, _ := clusterstate.Faults(ctx, c, n.ID, target.StatusTimeout) // nil if the node allows no faults
+		own, _ := clusterstate.Rules(f)                                 // omits rules of later releases
+		if rules = link.With(rules, own...); f.GetSkewNs() != 0 {
+			sentences = append(sentences, fmt.Sprintf("The clock of %s is off by %v.", n.ID, time.Duration(f.GetSkewNs())))
+		}
+	}
+	return append(link.Sentences(rules, c.Nodes()), sentences...)
 }
 
 // listedCluster is a row of kvctl cluster list.

@@ -31,6 +31,8 @@ type Selector struct {
 	// Demo is the demo's cluster while the demo's shell executes a line, and nil otherwise. All
 	// commands then work on that cluster.
 	Demo localcluster.Cluster
+	// Session is the session that the lines of the demo's shell share, and nil outside it.
+	Session *Session
 	// Context is the context of the command line. It limits the discovery of nodes by seeds.
 	Context context.Context
 	// Forwarding is client.Observer.Forwarding for all connections to a cluster that is reached by seeds.

@@ -23,7 +23,7 @@ const maxContexts = 100
 const maxSessionFile = 32 << 20
 
 // Session is a client session that several commands share. It holds the session's token and the
-// contexts of the keys read last, which the next write of each key needs.
+// contexts of the keys read last, which the next write of each key needs. The zero value has no file.
 type Session struct {
 	path string
 	live *client.Session // set by Resume
@@ -95,7 +95,10 @@ func (s *Session) Keep(key string, context []byte) {
 // Resume continues the session on a client. It returns an error if Save would fail, because the file
 // must record everything that the session does.
 func (s *Session) Resume(c *client.Client) (_ *client.Session, err error) {
-	if err := cli.CheckWritable(s.path); err != nil {
+	if s.path != "" {
+		err = cli.CheckWritable(s.path)
+	}
+	if err != nil {
 		return nil, &store.Error{Code: store.Invalid, Msg: "the session could not be saved to " + s.path, Cause: err, Try: "--session with a file in a writable directory"}
 	}
 	s.live, err = c.ResumeSession(s.Token)
@@ -105,13 +108,12 @@ func (s *Session) Resume(c *client.Client) (_ *client.Session, err error) {
 // Save writes a session that was resumed. It replaces the file in one step, so that an interrupted
 // command leaves the old one.
 func (s *Session) Save() error {
-	s.Token = s.live.Token()
+	if s.Token = s.live.Token(); s.path == "" {
+		return nil
+	}
 	b, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
-		return fmt.Errorf("session: %w", err)
+		return err
 	}
-	if err := atomicfile.WriteFile(s.path, append(b, '\n'), 0o600); err != nil {
-		return fmt.Errorf("session: %w", err)
-	}
-	return nil
+	return atomicfile.WriteFile(s.path, append(b, '\n'), 0o600)
 }

@@ -37,7 +37,7 @@ func TestDemoShowsOwnLessonAndClassroom(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = d.show(ctx, c, func() error {
-		found := regexp.MustCompile(`(?s)students vote at (http://127\.0\.0\.1:\d+)\n.*page: (http://127\.0\.0\.1:\d+)/lesson/own/\n`).FindStringSubmatch(said.String())
+		found := regexp.MustCompile(`(?s)students vote at (http://127\.0\.0\.1:\d+)\n.*web UI: (http://127\.0\.0\.1:\d+)/lesson/own/\n`).FindStringSubmatch(said.String())
 		if found == nil {
 			t.Fatalf("it says %q", said)
 		}

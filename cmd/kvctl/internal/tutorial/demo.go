@@ -36,7 +36,7 @@ type Commands struct {
 
 // Executor runs a command line of the demo's shell on the demo's cluster, and prints its result or
 // its error to ui.
-type Executor func(ctx context.Context, ui *cli.Console, c localcluster.Cluster, args []string)
+type Executor func(ctx context.Context, ui *cli.Console, c localcluster.Cluster, session *target.Session, args []string)
 
 // New returns commands that print to ui. The demo's shell passes its lines to execute.
 func New(ui *cli.Console, execute Executor) *Commands { return &Commands{ui, execute} }
@@ -52,6 +52,7 @@ type demo struct {
 	ui      *cli.Console
 	execute Executor
 	cluster localcluster.Cluster
+	session target.Session // of the shell
 	seed    int64
 	report  string // directory for the tour's report
 	web     string // address of the page; "" for no page
@@ -84,7 +85,7 @@ func (d *demo) command() *cobra.Command {
   kvctl demo --tour --seed 7`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if nodes < 3 || nodes > 7 {
-				return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%d nodes, it must be between 3 and 7", nodes), Try: "-n 5"}
+				return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("-n is %d, it must be between 3 and 7", nodes), Try: "-n 5"}
 			}
 			tour = tour || !cli.IsTerminal(d.ui.In)
 			if d.webAny = !cmd.Flags().Changed("web"); d.webAny && tour {
@@ -203,6 +204,7 @@ const shellHelp = `commands, each with --help (Tab completes, Ctrl-C stops a com
   keyspace list | show carts | create NAME --mode ap --conflict lww
   snapshot save orders FILE | verify FILE | restore FILE
   status    explain bounded    bench orders --time 5s    exit
+All commands share one session, like one client. After new-session they act as another client.
 `
 
 // shell executes kvctl commands on the demo's cluster until exit, the end of the input, or Ctrl-C
@@ -242,7 +244,10 @@ func (d *demo) line(ctx context.Context, typed *cli.Prompt, line string) bool {
 		return true
 	case words[0] == "exit" || words[0] == "quit":
 		return false
-	case words[0] == "help":
+	case words[0] == "new-session":
+		d.session = target.Session{}
+		return true
+	case words[0] == "help" || words[0] == "?":
 		fmt.Fprint(d.ui.Out, shellHelp)
 		return true
 	case words[0] == "kvctl": // examples in the docs begin with it
@@ -252,6 +257,6 @@ func (d *demo) line(ctx context.Context, typed *cli.Prompt, line string) bool {
 	defer stop()
 	inner := *d.ui // each line has its own -o
 	inner.Prompt = typed
-	d.execute(ctx, &inner, d.cluster, words)
+	d.execute(ctx, &inner, d.cluster, &d.session, words)
 	return true
 }

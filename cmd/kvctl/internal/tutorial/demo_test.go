@@ -54,7 +54,7 @@ func TestDemoPrintsPageAddress(t *testing.T) {
 	d := &demo{ui: &cli.Console{Err: &said}, web: taken.Addr().String(), webAny: true}
 	at := ""
 	err = d.show(ctx, c, func() error {
-		found := regexp.MustCompile(`page: (http://127\.0\.0\.1:\d+)`).FindStringSubmatch(said.String())
+		found := regexp.MustCompile(`web UI: (http://127\.0\.0\.1:\d+)`).FindStringSubmatch(said.String())
 		if found == nil || strings.HasSuffix(found[1], d.web) {
 			t.Fatalf("it says %q, and %s is taken", said.String(), d.web)
 		}
@@ -233,9 +233,9 @@ func TestRecordedPageActionsRunAsExperiment(t *testing.T) {
 }
 
 // executeData is an Executor that knows put, get and watch.
-func executeData(ctx context.Context, ui *cli.Console, c localcluster.Cluster, args []string) {
+func executeData(ctx context.Context, ui *cli.Console, c localcluster.Cluster, session *target.Session, args []string) {
 	selector := target.NewSelector(ui.Getenv)
-	selector.Demo = c
+	selector.Demo, selector.Session = c, session
 	commands, root := data.New(ui, selector), &cobra.Command{}
 	root.AddCommand(commands.Put(), commands.Get(), commands.Watch())
 	root.SetArgs(args)

@@ -20,7 +20,7 @@ func (d *demo) completer(ctx context.Context) cli.Completer {
 		}
 		var answer strings.Builder
 		ui := &cli.Console{Out: &answer, Err: io.Discard, Getenv: d.ui.Getenv}
-		d.execute(ctx, ui, d.cluster, append([]string{cobra.ShellCompNoDescRequestCmd}, words...))
+		d.execute(ctx, ui, d.cluster, nil, append([]string{cobra.ShellCompNoDescRequestCmd}, words...))
 		lines := strings.Split(strings.TrimSuffix(answer.String(), "\n"), "\n")
 		last := len(lines) - 1
 		directive, err := strconv.Atoi(strings.TrimPrefix(lines[last], ":"))
@@ -28,7 +28,7 @@ func (d *demo) completer(ctx context.Context) cli.Completer {
 			return nil, false
 		}
 		if candidates = lines[:last]; len(words) == 1 {
-			candidates = append(candidates, "exit")
+			candidates = append(candidates, "exit", "new-session")
 		}
 		return candidates, cobra.ShellCompDirective(directive)&cobra.ShellCompDirectiveNoSpace == 0
 	}

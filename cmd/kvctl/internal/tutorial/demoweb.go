@@ -86,7 +86,7 @@ func (d *demo) show(ctx context.Context, c *localcluster.Memory, do func() error
 	if classroom != nil {
 		services = append(services, serve(students, classroom.Handler()))
 	}
-	d.ui.Progress("page: http://%s%s", server.Addr(), d.lessonPath())
+	d.ui.Progress("web UI: http://%s%s", server.Addr(), d.lessonPath())
 	ctx, stop := context.WithCancel(ctx)
 	ended := make(chan error, len(services))
 	for _, run := range services {

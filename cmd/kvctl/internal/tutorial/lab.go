@@ -128,7 +128,7 @@ func (cs *Commands) printLessonGroups(lessons []lessonJSON) {
 		if i == 0 || l.Group != lessons[i-1].Group {
 			fmt.Fprintln(cs.ui.Out, l.Group)
 		}
-		fmt.Fprintln(cs.ui.Out, wrap(fmt.Sprintf("  %-*s  ", width, l.Name), l.Title, proseWidth(cs.ui)))
+		fmt.Fprintln(cs.ui.Out, cli.Wrap(fmt.Sprintf("  %-*s  ", width, l.Name), l.Title, proseWidth(cs.ui)))
 	}
 	fmt.Fprintf(cs.ui.Out, "\nBegin with: kvctl lab step %s\n", lessons[0].Name)
 }

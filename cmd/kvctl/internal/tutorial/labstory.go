@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"golang.org/x/term"
 
@@ -160,19 +159,5 @@ func proseWidth(ui *cli.Console) int {
 // prose prints a paragraph at the width of the terminal. Its first line begins with prefix, and the others
 // are indented as far.
 func (r *labRun) prose(prefix, text string) {
-	r.say("%s", cli.EscapeFor(r.ui.Out, wrap(prefix, text, proseWidth(r.ui))))
-}
-
-// wrap breaks text into lines of at most width characters. The first line begins with prefix, and the others
-// with as many spaces. A longer word gets a line of its own.
-func wrap(prefix, text string, width int) string {
-	var lines []string
-	line, indent, empty := prefix, strings.Repeat(" ", utf8.RuneCountInString(prefix)), true
-	for word := range strings.FieldsSeq(text) {
-		if !empty && utf8.RuneCountInString(line+word) > width {
-			lines, line = append(lines, strings.TrimRight(line, " ")), indent
-		}
-		line, empty = line+word+" ", false
-	}
-	return strings.Join(append(lines, strings.TrimRight(line, " ")), "\n")
+	r.say("%s", cli.EscapeFor(r.ui.Out, cli.Wrap(prefix, text, proseWidth(r.ui))))
 }

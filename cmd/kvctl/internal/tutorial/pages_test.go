@@ -214,4 +214,4 @@ func levelTable() string {
 	return out + "\n"
 }
 
-func wrapped(text string) string { return wrap("", text, proseWidth(new(cli.Console))) }
+func wrapped(text string) string { return cli.Wrap("", text, proseWidth(new(cli.Console))) }

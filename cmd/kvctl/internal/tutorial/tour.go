@@ -64,13 +64,12 @@ func (d *demo) tour(ctx context.Context, up time.Duration) error {
 	}
 	switch {
 	case len(t.broken) > 0:
+		d.ui.Progress("did not hold: %s\ntry: kvctl demo --tour --seed %d", strings.Join(t.broken, "; "), d.seed)
 	case len(t.undecided) > 0:
 		d.ui.Progress("not checked: %s\ntry: kvctl demo --tour, with fewer other programs", strings.Join(t.undecided, ", "))
-		return cli.ErrFailed
 	default:
 		return nil
 	}
-	d.ui.Progress("did not hold: %s\ntry: kvctl demo --tour --seed %d", strings.Join(t.broken, "; "), d.seed)
 	return cli.ErrFailed
 }
 
@@ -131,19 +130,19 @@ func (t *tour) probe(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
-	t.say("✂ %s", link.DescribeRules(rules, nodes))
+	t.say("✂ network partition %s, after a put of v1 to orders; the majority then writes v2", link.DescribeRules(rules, nodes))
 	t.row("", strings.Join(t.minority, ",")+" (minority)", strings.Join(t.majority, ",")+" (majority)")
 	elected := t.elected(ctx, began)
-	t.row("orders  strong", t.strongLow(ctx), t.strongHigh(ctx)+elected)
-	t.row("orders  eventual", t.eventual(ctx, t.low, "minority", "v1"), t.eventual(ctx, t.high, "majority", "v2"))
+	t.row("orders  strong get", t.strongLow(ctx), t.strongHigh(ctx)+elected)
+	t.row("orders  eventual get", t.eventual(ctx, t.low, "minority", "v1"), t.eventual(ctx, t.high, "majority", "v2"))
 	mine, yours := t.low.NewSession(), t.high.NewSession()
 	t.row("carts   put", t.put(ctx, t.low, mine, "minority", "milk"), t.put(ctx, t.high, yours, "majority", "bread"))
-	t.row("carts   causal", t.causal(ctx, t.low, mine, "minority", "milk"), t.causal(ctx, t.high, yours, "majority", "bread"))
+	t.row("carts   causal get", t.causal(ctx, t.low, mine, "minority", "milk"), t.causal(ctx, t.high, yours, "majority", "bread"))
 	return nil
 }
 
 func (t *tour) row(what, low, high string) {
-	t.say("%s%s%s", pad(what, 18), pad(low, 39), high)
+	t.say("%s%s%s", pad(what, 22), pad(low, 35), high)
 }
 
 // pad appends spaces up to a width in characters, and at least two. It does not count the escape
@@ -182,10 +181,7 @@ func (t *tour) strongLow(ctx context.Context) string {
 	took := time.Since(began)
 	refused := errors.Is(err, store.Unavailable) || errors.Is(err, store.NotLeader)
 	t.holds("the minority rejects a strong read", refused)
-	if err == nil {
-		return fmt.Sprintf("%s read %s in %s", t.ui.Red("✗"), item.Value, format.Duration(took))
-	}
-	return fmt.Sprintf("%s %s after %s", t.ui.Red("✗"), store.AsError(err).Code, format.Duration(took))
+	return fmt.Sprintf("%s %s after %s", t.ui.Red("✗"), readText(item, err), format.Duration(took))
 }
 
 func (t *tour) strongHigh(ctx context.Context) string {
@@ -200,22 +196,19 @@ func readText(item client.Item, err error) string {
 	case err != nil:
 		return string(store.AsError(err).Code)
 	case !item.Found:
-		return "nothing"
+		return "read nothing"
 	}
 	return "read " + string(item.Value)
 }
 
 func (t *tour) eventual(ctx context.Context, side *client.Client, name, want string) string {
 	item, err := side.Keyspace(orders).Get(ctx, "order", client.At(store.Eventual), client.In(side.NewSession()))
-	if err != nil {
-		return t.holds("the "+name+" serves an eventual read", false) + " " + string(store.AsError(err).Code)
-	}
 	got := string(item.Value)
 	// At this level a replica of the majority may lag behind its leader.
 	held := got == want || name == "majority" && got == "v1"
-	s := fmt.Sprintf("%s %s", t.holds("the "+name+" reads "+want+" at eventual", held), got)
+	s := t.holds("the "+name+" reads "+want+" at eventual", err == nil && held) + " " + readText(item, err)
 	if item.Proof.Fresh {
-		s += ", at most " + format.Duration(item.Proof.Staleness) + " old"
+		s += ", at most " + format.Duration(item.Proof.Staleness) + " stale"
 	}
 	return s
 }
@@ -226,15 +219,12 @@ func (t *tour) put(ctx context.Context, side *client.Client, s *client.Session, 
 	if err != nil {
 		return mark + " " + string(store.AsError(err).Code)
 	}
-	return mark + " accepted"
+	return mark + " wrote " + value
 }
 
 func (t *tour) causal(ctx context.Context, side *client.Client, s *client.Session, name, want string) string {
 	item, err := side.Keyspace(carts).Get(ctx, "cart", client.At(store.Causal), client.In(s))
-	if err != nil {
-		return t.holds("the "+name+" serves its own session", false) + " " + string(store.AsError(err).Code)
-	}
-	return t.holds("the "+name+"'s session reads its own write", string(item.Value) == want) + " own session served"
+	return t.holds("the "+name+"'s session reads its own write", err == nil && string(item.Value) == want) + " " + readText(item, err)
 }
 
 // heal removes the partition and waits until all replicas are equal.
@@ -248,17 +238,17 @@ func (t *tour) heal(ctx context.Context) error {
 	}
 	v2 := func(views []string) bool { return alike(views) && strings.Contains(views[0], "v2") }
 	err := t.everywhere(ctx, t.carts, both)
-	conflict := "1 conflict on \"cart\", both values kept"
+	conflict := "every replica keeps both milk and bread"
 	mark := t.holds("carts keeps both values of the conflict, on every replica", err == nil)
 	if err != nil {
 		conflict = "the replicas still differ"
 	}
-	history := "one history"
+	history := "every replica has v2"
 	if err := t.everywhere(ctx, t.orders, v2); err != nil {
 		mark = t.holds("orders has one history, whose last value is v2", false)
 		history = "the replicas still differ"
 	}
-	t.say("%s healed   orders: %s   carts: %s, all replicas equal after %s", mark, history, conflict, format.Duration(time.Since(began)))
+	t.say("%s healed in %s   orders: %s   carts: %s", mark, format.Duration(time.Since(began)), history, conflict)
 	return ctx.Err()
 }
 

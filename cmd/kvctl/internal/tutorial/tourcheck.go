@@ -1,6 +1,7 @@
 package tutorial
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"html/template"
@@ -8,9 +9,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"time"
 
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 	"github.com/dialkv/dialkv/jepsen-lite/scenario"
@@ -76,7 +77,7 @@ func (t *tour) check(ctx context.Context) error {
 }
 
 func (t *tour) judge(ctx context.Context, o scenario.Options) (scenario.Outcome, error) {
-	t.ui.Progress("checking: %s for %v, with partitions", o.Load.Workload, o.Load.Duration)
+	t.ui.Progress("running the %s workload for %v, with random partitions", o.Load.Workload, o.Load.Duration)
 	return scenario.Run(ctx, t.cluster, o)
 }
 
@@ -109,12 +110,8 @@ func (t *tour) conclude(runs []tourRun) {
 		}
 	}
 	verdict := func(name string) string { return t.ui.VerdictMark(judged(runs, name)) }
-	lost := "0"
-	if v := judged(runs, "durability"); v != check.Pass {
-		lost = t.ui.VerdictMark(v)
-	}
-	t.say("checked %s operations:  linearizable %s (porcupine)   causal %s   read-your-writes %s   converged %s   lost writes %s",
-		spaced(ops), verdict("linearizable"), verdict("causal"), verdict("read-your-writes"), verdict("convergence"), lost)
+	t.say("checked %d operations:  linearizable %s   causal %s   read-your-writes %s   converged %s   no lost writes %s",
+		ops, verdict("linearizable"), verdict("causal"), verdict("read-your-writes"), verdict("convergence"), verdict("durability"))
 	if len(t.undecided) > 0 {
 		t.say("?: too few operations for a verdict, because this machine is busy with other programs")
 	}
@@ -151,15 +148,6 @@ func judged(runs []tourRun, name string) check.Verdict {
 	return check.Worst(found)
 }
 
-// spaced writes 4812 as "4 812".
-func spaced(n int) string {
-	s := strconv.Itoa(n)
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + " " + s[i:]
-	}
-	return s
-}
-
 var tourPage = template.Must(template.New("tour").Funcs(template.FuncMap{"mark": markOf}).Parse(`<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><title>dialkv demo</title>
 <meta name="viewport" content="width=device-width, initial-scale=1"><meta name="color-scheme" content="light dark">
@@ -182,15 +170,7 @@ td:not(:last-child) { white-space: nowrap }
 `))
 
 // markOf returns a symbol for a verdict, so that it does not depend on colour alone.
-func markOf(v check.Verdict) string {
-	switch v {
-	case check.Pass:
-		return "✓"
-	case check.Fail:
-		return "✗"
-	}
-	return "?"
-}
+var markOf = (&cli.Console{Getenv: os.Getenv}).VerdictMark
 
 // escapes matches the colour sequences of a terminal, which are removed from the page.
 var escapes = regexp.MustCompile("\x1b\\[[0-9]*m")
@@ -199,14 +179,10 @@ func (t *tour) write(path string, runs []tourRun) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return fmt.Errorf("report: %w", err)
 	}
-	f, err := os.Create(path)
-	if err != nil {
-		return fmt.Errorf("report: %w", err)
-	}
-	defer f.Close()
+	var page bytes.Buffer
 	said := escapes.ReplaceAllString(t.said.String(), "")
-	if err := tourPage.Execute(f, map[string]any{"Said": said, "Runs": runs, "Seed": t.seed}); err != nil {
+	if err := tourPage.Execute(&page, map[string]any{"Said": said, "Runs": runs, "Seed": t.seed}); err != nil {
 		return fmt.Errorf("report: %w", err)
 	}
-	return f.Sync()
+	return os.WriteFile(path, page.Bytes(), 0o666)
 }

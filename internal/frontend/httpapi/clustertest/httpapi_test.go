@@ -207,6 +207,7 @@ func TestApKeysHaveValuesAndContexts(t *testing.T) {
 	a.want(a.do("", "GET", key), 200, `"values":["both"]`)
 	a.want(a.do("x", "PUT", key, "If-None-Match: *"), 400)
 	a.want(a.do("", "GET", key, "Kv-Level: strong"), 400, "LevelUnsupported")
+	a.want(a.do("", "GET", key, "Kv-Level: linearizable"), 400, "LevelUnsupported")
 	if _, err := a.Client().Keyspace("tags").Add(t.Context(), "k", "blue"); err != nil {
 		t.Fatal(err)
 	}

@@ -64,6 +64,7 @@ func TestCommandsOfAPKeyspaces(t *testing.T) {
 	other.check([][2]string{
 		{"SELECT carts", "+OK"}, {"SET '' v", "-ERR Invalid…"}, {"WAIT 0 0", ":0"},
 		{"SELECT carts:eventual", "+OK"}, {"GET a", "2"}, {"SELECT carts:bounded:10s", "+OK"}, {"GET a", "2"}, {"SELECT 0", "+OK"}, {"GET a", "nil"}, {"SELECT 0:eventual", "+OK"},
+		{"SELECT carts:monotonic-reads", "+OK"}, {"SELECT carts:linearizable", "+OK"}, {"GET a", "-ERR LevelUnsupported…"},
 		{"SELECT carts:strong", "+OK"}, {"GET a", "-ERR LevelUnsupported…"}, {"SELECT carts:fast", "-ERR Invalid…"}, {"SELECT nope", "-ERR NoSuchKeyspace…"}, {"SELECT _catalog", "-ERR Invalid…"},
 	}...)
 }

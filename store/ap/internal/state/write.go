@@ -272,7 +272,7 @@ func (a *Applier) superseded(w *Write, siblings []causal.Sibling) ([]causal.Dot,
 		return dotsOf(siblings), nil
 	}
 	return nil, &store.Error{
-		Code: store.Conflict, Msg: "the key has a value, and the write says neither what it has read nor that it is blind",
+		Code: store.Conflict, Msg: "the key already has a value, and this keyspace keeps concurrent values, so a write must say which ones it replaces",
 		Try: hint.NeedsContext.Try(),
 	}
 }

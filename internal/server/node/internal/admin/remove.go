@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -149,7 +150,7 @@ func (a *Server) awaitRemoved(ctx context.Context, before shard.Topology, node s
 		case <-ctx.Done():
 			return nil, advice.Format("%v again, to wait for it", advice.Remove(node)).On(&store.Error{
 				Code: store.Unknown, Reason: store.RemovalUnfinished, Op: "remove", Node: node, Cause: context.Cause(ctx),
-				Msg: fmt.Sprintf("the removal of %s was begun and goes on; it still has %d replicas to give away", node, len(replicas.PlacedOn(t, node))),
+				Msg: fmt.Sprintf("the removal of %s was begun and goes on; it still has %s to give away", node, format.Count(len(replicas.PlacedOn(t, node)), "replica")),
 			})
 		}
 	}

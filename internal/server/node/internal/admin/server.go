@@ -193,7 +193,7 @@ func (a *Server) groupOwner(ctx context.Context, id uint64, name string, number 
 		return k, &store.Error{Code: store.Unsupported, Op: "transfer", Keyspace: k.Name, Msg: "an ap keyspace has no leader", Try: "a cp keyspace"}
 	case number >= k.Groups:
 		return k, &store.Error{
-			Code: store.Invalid, Op: "transfer", Keyspace: k.Name, Msg: fmt.Sprintf("%s has %d groups, numbered from 0; there is no group %d", k.Name, k.Groups, number),
+			Code: store.Invalid, Op: "transfer", Keyspace: k.Name, Msg: fmt.Sprintf("the last group of %s has the number %d; there is no group %d", k.Name, k.Groups-1, number),
 			Try: fmt.Sprintf("--group 0 to %d", k.Groups-1),
 		}
 	}
@@ -333,7 +333,7 @@ func (a *Server) awaitReplicas(ctx context.Context, k shard.Keyspace) (shard.Key
 	if !done {
 		return k, &store.Error{
 			Code: store.Unknown, Op: "alter", Keyspace: k.Name, Cause: context.Cause(ctx),
-			Msg: fmt.Sprintf("%s is set to %d replicas, and its groups are still moving", k.Name, k.Replicas), Try: "kvctl keyspace show " + k.Name,
+			Msg: fmt.Sprintf("the replication factor of %s is set to %d, and its groups are still moving", k.Name, k.Replicas), Try: "kvctl keyspace show " + k.Name,
 		}
 	}
 	return now, nil

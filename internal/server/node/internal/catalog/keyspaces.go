@@ -271,7 +271,7 @@ func (c *Catalog) checkAlter(k shard.Keyspace, replicas int) error {
 		return &store.Error{Code: store.Invalid, Op: "alter", Keyspace: k.Name, Msg: fmt.Sprintf("%d replicas, it must be between 1 and %d", replicas, maxReplicas), Try: hint.ReplicaCount.Try()}
 	case replicas > nodes:
 		return advice.Format("%v first, or fewer replicas", advice.AddNode()).On(&store.Error{
-			Code: store.Invalid, Op: "alter", Keyspace: k.Name, Msg: fmt.Sprintf("%d replicas were asked for, the cluster has %d nodes", replicas, nodes),
+			Code: store.Invalid, Op: "alter", Keyspace: k.Name, Msg: fmt.Sprintf("%d replicas need as many nodes, and the cluster has %d", replicas, nodes),
 		})
 	}
 	return nil
