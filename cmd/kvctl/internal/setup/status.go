@@ -62,8 +62,8 @@ func (cs *Commands) statusTable(s clusterstate.State, faults []string) {
 	fmt.Fprintf(cs.ui.Out, "cluster %s\n", s.Name)
 	cs.nodeTable(s.Nodes, false)
 	for _, n := range s.Nodes {
-		if len(n.Reasons) > 0 {
-			fmt.Fprintln(cs.ui.Out, cli.Wrap(n.ID+": ", strings.Join(n.Reasons, "; "), 100))
+		for _, reason := range n.Reasons {
+			fmt.Fprintln(cs.ui.Out, cli.Wrap(n.ID+": ", reason, 100))
 		}
 	}
 	if len(faults) > 0 {
