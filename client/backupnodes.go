@@ -102,9 +102,9 @@ func (b *backupNodes) run(ctx context.Context, s backupStep) (err error) {
 	if k.progress.last == nil {
 		return nil
 	}
-	k.progress.last = k.explainUnreachable(k.progress.last)
-	k.keyspace.Name, k.group = "", store.GroupID{} // the group may be that of the catalog, so the caller names the keyspace
-	return c.forCaller(ctx, k.progress.outcome(&k.operation, k.Node))
+	op := k.operation
+	op.keyspace.Name, op.group = "", store.GroupID{} // the group may be that of the catalog, so the caller names the keyspace
+	return c.forCaller(ctx, k.diagnose(k.progress.outcome(&op, k.Node)))
 }
 
 // round asks each member once, and a named leader next. It reports whether the step is over. k has the result.

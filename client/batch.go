@@ -45,6 +45,7 @@ type Done struct {
 func (k *Keyspace) GetMulti(ctx context.Context, keys []string, opts ...Option) (_ []Got, err error) {
 	ctx, traced := k.begin(ctx, "multi-get")
 	defer func() { tracing.End(traced, err) }()
+	defer k.describe(&err, store.Call{Name: "get of several keys"})
 	o, err := k.readOptions(ctx, opts)
 	if err != nil {
 		return nil, err
@@ -95,6 +96,7 @@ func (k *Keyspace) GetMulti(ctx context.Context, keys []string, opts ...Option) 
 func (k *Keyspace) Batch(ctx context.Context, commands []store.Command, opts ...Option) (_ []Done, err error) {
 	ctx, traced := k.begin(ctx, "batch")
 	defer func() { tracing.End(traced, err) }()
+	defer k.describe(&err, store.Call{Name: "batch", Write: true})
 	o, err := k.writeOptions(ctx, opts)
 	if err != nil {
 		return nil, err

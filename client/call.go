@@ -36,6 +36,9 @@ type call struct {
 	progress progress
 	number   sequence.Number
 
+	// reported is the reason that a node has given for failing the call, or nil. See diagnose.
+	reported *store.Error
+
 	attempts int
 	backoffs int
 	backoff  time.Duration // the last of them, as it was drawn
@@ -117,10 +120,8 @@ func (k *call) run(ctx context.Context) (err error) {
 		k.c.budget.RecordSuccess()
 	case noAttempt:
 		k.progress.last = store.Expired(ctx, "a first attempt")
-	default:
-		k.progress.last = k.explainUnreachable(k.progress.last)
 	}
-	err = k.c.forCaller(ctx, k.progress.outcome(&k.operation, k.Node))
+	err = k.c.forCaller(ctx, k.diagnose(k.progress.outcome(&k.operation, k.Node)))
 	if k.outOfTime {
 		return timedOut(err)
 	}
@@ -162,6 +163,7 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 	}
 	if err != nil {
 		k.progress = k.progress.after(&k.operation, k.Reach, store.AsError(err))
+		k.noteReported(k.progress.last)
 		return k.learn(ctx), false
 	}
 	k.progress.last = nil

@@ -116,7 +116,7 @@ func TestUnknownThenUnavailableIsUnknown(t *testing.T) {
 			if errors.Is(err, store.Unavailable) || store.OutcomeOf(err) != store.Unclear {
 				t.Errorf("it can be mistaken for a failure: %v", err)
 			}
-			if !strings.Contains(err.Error(), "Unavailable put at n") {
+			if !strings.Contains(store.AsError(err).Detail(), "Unavailable put at n") {
 				t.Errorf("it does not say what came last: %v", err)
 			}
 		})

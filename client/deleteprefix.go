@@ -42,7 +42,8 @@ type PrefixResult struct {
 //
 // It stops at the first error. If some keys may have been deleted by then, the error is one that
 // MaybeApplied. Call it again to delete the rest.
-func (k *Keyspace) DeletePrefix(ctx context.Context, prefix string, opts ...Option) (PrefixResult, error) {
+func (k *Keyspace) DeletePrefix(ctx context.Context, prefix string, opts ...Option) (_ PrefixResult, err error) {
+	defer k.describe(&err, store.Call{Name: "delete", Key: prefix + "*", Write: true})
 	d := &prefixDelete{k: k.unrecorded(), command: store.Command{Op: store.DeletePrefix, Prefix: prefix}}
 	d.deleted, d.opts = newKeyCounter(opts)
 	if err := d.command.Check(); err != nil {
@@ -60,7 +61,7 @@ func (k *Keyspace) DeletePrefix(ctx context.Context, prefix string, opts ...Opti
 	err = d.run(ctx, o)
 	r := PrefixResult{Deleted: int(d.deleted.keys), Changed: d.changed}
 	if e := store.AsError(err); e != nil && r.Deleted > 0 && !e.MaybeApplied() {
-		err = &store.Error{Code: store.Unknown, Op: "delete", Keyspace: k.name, Msg: "only some keys were deleted", Cause: err}
+		err = &store.Error{Code: store.Unknown, Op: "delete", Msg: "only some keys were deleted, and then " + e.Why(), Cause: err}
 	}
 	return r, err
 }

@@ -27,7 +27,8 @@ type Leader struct {
 // Campaign takes part in the election with the name and returns when it has won, which is when all
 // earlier candidates have resigned or died. Leader shows the value, which may be the address of this
 // process. Everything else is as with Lock; the keys begin with "election/". cp only.
-func (k *Keyspace) Campaign(ctx context.Context, name string, value []byte, ttl time.Duration, opts ...Option) (*Leadership, error) {
+func (k *Keyspace) Campaign(ctx context.Context, name string, value []byte, ttl time.Duration, opts ...Option) (_ *Leadership, err error) {
+	defer k.describe(&err, store.Call{Name: "campaign", Key: name})
 	s, err := k.acquire(ctx, "election", name, value, ttl, opts)
 	if err != nil {
 		return nil, asCall(err, "campaign")
@@ -46,7 +47,8 @@ func (l *Leadership) Lost() <-chan struct{} { return l.seat.life.Done() }
 func (l *Leadership) Resign(ctx context.Context) error { return l.seat.release(ctx) }
 
 // Leader returns the current leader by a strong read. It may have changed when the response arrives.
-func (k *Keyspace) Leader(ctx context.Context, name string, opts ...Option) (Leader, error) {
+func (k *Keyspace) Leader(ctx context.Context, name string, opts ...Option) (_ Leader, err error) {
+	defer k.describe(&err, store.Call{Name: "leader", Key: name})
 	ctx, cancel, q, err := k.queue(ctx, "election", name, opts)
 	if err != nil {
 		return Leader{}, asCall(err, "leader")

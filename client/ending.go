@@ -49,7 +49,7 @@ func (c *Client) forCaller(ctx context.Context, err error) error {
 		return ending.WithCall(e.Op, e.Keyspace, e.Group, "")
 	}
 	if e.Code != store.NotReplicated {
-		e.Code, e.Msg, e.Try = store.Unknown, "the write may have been applied", ending.Try
+		e.Code, e.Msg, e.Try = store.Unknown, "the client stopped waiting for the result", ending.Try
 	}
 	e.Cause = ending
 	return e

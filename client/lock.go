@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,7 +35,8 @@ type Lock struct{ seat *queuePlace }
 // The lock NAME is in the group of the keys with the tag {NAME}, or of the {tag} in its name.
 // Writes that are Fenced by it must be in the same group. Its queue is all keys directly below
 // "lock/{NAME}/". NAME and {NAME} are the same lock; {NAME}/more is another one. cp only.
-func (k *Keyspace) Lock(ctx context.Context, name string, ttl time.Duration, opts ...Option) (*Lock, error) {
+func (k *Keyspace) Lock(ctx context.Context, name string, ttl time.Duration, opts ...Option) (_ *Lock, err error) {
+	defer k.describe(&err, store.Call{Name: "lock", Key: name})
 	s, err := k.acquire(ctx, "lock", name, nil, ttl, opts)
 	if err != nil {
 		return nil, asCall(err, "lock")
@@ -43,7 +45,8 @@ func (k *Keyspace) Lock(ctx context.Context, name string, ttl time.Duration, opt
 }
 
 // TryLock is Lock without waiting. It returns Conflict if the lock is held, or if others wait for it.
-func (k *Keyspace) TryLock(ctx context.Context, name string, ttl time.Duration, opts ...Option) (*Lock, error) {
+func (k *Keyspace) TryLock(ctx context.Context, name string, ttl time.Duration, opts ...Option) (_ *Lock, err error) {
+	defer k.describe(&err, store.Call{Name: "lock", Key: name})
 	ctx, cancel, q, err := k.queue(ctx, "lock", name, opts)
 	if err != nil {
 		return nil, asCall(err, "lock")
@@ -79,7 +82,10 @@ func taken(name string, err error) error {
 // asCall sets the operation of an error to the call that the application has made.
 func asCall(err error, op string) error {
 	e := storeerr.Copy(err)
-	e.Op = op
+	e.Op, e.Call = op, store.Call{}
+	if e.MaybeApplied() { // an unknown place in the queue expires with its lease
+		e.Try = cmp.Or(e.Try, "again: nothing was acquired")
+	}
 	return e
 }
 

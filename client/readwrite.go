@@ -35,6 +35,7 @@ func (k *Keyspace) Read(ctx context.Context, q store.Query, opts ...Option) (pag
 // read checks a query and reads from the keyspace that currently has the name.
 func (k *Keyspace) read(ctx context.Context, q store.Query, o options) (page store.Page, err error) {
 	k.setLevel(&q, &o)
+	defer k.describeRead(&err, &q)
 	if err := cmp.Or(q.Check(), checkBounds(q.Key, q.To, q.Prefix, q.Page)); err != nil {
 		return page, err
 	}
@@ -110,6 +111,7 @@ func isResumable(ks shard.Keyspace, q store.Query) bool { return q.Scan() && ks.
 func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (result store.Result, err error) {
 	ctx, traced := k.begin(ctx, c.Name())
 	defer func() { tracing.End(traced, err) }()
+	defer k.describe(&err, store.Call{Name: c.Name(), Key: keyOrPrefix(c.Key, c.Prefix), Write: c.Op != store.KeepAlive})
 	o, err := k.writeOptions(ctx, opts)
 	if err != nil {
 		return store.Result{}, err

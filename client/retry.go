@@ -187,7 +187,7 @@ func (p progress) outcome(op *operation, node string) error {
 	if p.maybeApplied && !e.MaybeApplied() && !decided {
 		return &store.Error{
 			Code: store.Unknown, Op: e.Op, Keyspace: e.Keyspace, Group: e.Group, Node: e.Node,
-			Msg: "an earlier attempt got no response and may have been applied", Cause: e,
+			Msg: "it was sent, but no node has reported its result", Cause: e,
 		}
 	}
 	return asUnavailable(e)
@@ -200,7 +200,7 @@ func asUnavailable(e *store.Error) *store.Error {
 	}
 	return &store.Error{
 		Code: store.Unavailable, Op: e.Op, Keyspace: e.Keyspace, Group: e.Group, Node: e.Node,
-		Msg: "no leader was found in time", Cause: errors.New(e.Error()),
+		Msg: "no leader was found in time; the replicas are electing one, or lack a majority", Cause: errors.New(e.Error()),
 		Try: hint.NoLeaderReached.For(hint.Go),
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -174,17 +173,6 @@ func (k *call) learn(ctx context.Context) failure {
 	return f
 }
 
-// explainUnreachable returns the last error of a call, or one with the address of a leader that does not respond. If a
-// client reaches only some nodes, the last error says only that they do not lead.
-func (k *call) explainUnreachable(last *store.Error) *store.Error {
-	unserved := last.Code == store.NotLeader || last.Code == store.CircuitOpen || last.Code == store.Unavailable && k.Reach == transport.Unsent
-	leader, addr := k.route.namedLeader, k.c.router.Addr(k.route.namedLeader)
-	if !unserved || k.c.cfg.Dial != nil || addr == "" || k.c.router.Rank(leader) != health.Silent {
-		return last
-	}
-	return &store.Error{Code: store.Unavailable, Node: leader, Msg: "the leader " + leader + " cannot be reached at " + addr, Try: hint.NodeUnreachable.For(hint.Go)}
-}
-
 // redirect makes the named leader the next to be tried. It returns false if the leader was tried
 // already: then the node that named it knows no more than this client.
 func (k *call) redirect(leader string) bool {
@@ -234,7 +222,7 @@ func (k *call) enter(ctx context.Context) bool {
 	k.c.note(ctx, "bulkhead full", tracing.Node.String(k.Node))
 	k.progress.last = &store.Error{
 		Code: store.Overloaded, Node: k.Node, RetryAfter: max(limit.Wait, leastBackoff),
-		Msg: fmt.Sprintf("%d calls of the keyspace are in progress at the node, which is this client's limit", limit.Calls),
+		Msg: fmt.Sprintf("the client has too many calls in progress at this node; its limit for a keyspace is %d", limit.Calls),
 		Try: "fewer calls at a time, or a higher Resilience.Bulkhead.Calls",
 	}
 	return false

@@ -230,6 +230,7 @@ func (s *scan) begin(ctx context.Context, opts []Option) (err error) {
 		s.q.Limit = pageSize(s.q)
 		s.q.LastPage = s.q.Limit == s.limit
 	}
+	defer s.k.describeRead(&err, &s.q)
 	if err := cmp.Or(s.q.Check(), checkBounds(s.q.Key, s.q.To, s.q.Prefix)); err != nil {
 		return err
 	}
@@ -371,10 +372,8 @@ func (s *scan) fetch(ctx context.Context, shard uint32, q store.Query) (store.Pa
 	}
 	cancel()
 	tracing.End(traced, err)
-	if err != nil {
-		return store.Page{}, s.k.explain(err)
-	}
-	return page, nil
+	s.k.describeRead(&err, &q)
+	return page, err
 }
 
 // readPage reads a page whose size suits the client's link. The first pages of all groups share that size, because

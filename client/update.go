@@ -37,7 +37,8 @@ var ErrDeleteKey = errors.New("delete the key")
 //
 // Update never begins again after a write that may have been applied, because that could apply
 // change twice. It returns the error of that write: see store.OutcomeOf.
-func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]byte, error), opts ...Option) (Result, error) {
+func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]byte, error), opts ...Option) (_ Result, err error) {
+	defer k.describe(&err, store.Call{Name: "update", Key: key, Write: true})
 	o, err := k.unconditionalOptions(ctx, opts)
 	if err != nil {
 		return Result{}, asCall(err, "update")

@@ -17,7 +17,7 @@ import (
 // deadline is one round trip before the end of that wait, so that a rejection arrives in time from any distance.
 
 // errSilent ends the first attempt of a read at a node that answers nobody any more.
-var errSilent = &store.Error{Code: store.Unavailable, Msg: "the node has stopped responding"}
+var errSilent = &store.Error{Code: store.Unavailable, Msg: "this node has stopped responding"}
 
 // servedLocally reports whether the call is one that a node answers without asking others.
 func (k *call) servedLocally() bool { return k.op == "get" && !k.prefersLeader }
@@ -115,7 +115,7 @@ func (k *call) checkStrongRead() error {
 		k.c.discovery.PingExpired([]string{leader}, need)
 	}
 	if k.permit.Node.Standing(need, now).Rank == health.Unable {
-		return reportedError{&store.Error{Code: store.Unavailable, Node: k.Node, Msg: "the node reaches no majority of the group"}}
+		return reportedError{&store.Error{Code: store.Unavailable, Node: k.Node, Msg: "this node cannot reach a majority"}}
 	}
 	if !k.permit.Node.PresentSince(now.Add(-strongReadCheck / 2)) {
 		k.c.discovery.Ping(k.Node)

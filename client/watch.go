@@ -25,6 +25,7 @@ type Change struct {
 // Watch is a watch in progress. Only Close may be called concurrently.
 type Watch struct {
 	k       *Keyspace
+	call    store.Call
 	watcher *watch.Watcher
 	session *Session
 	// keep is the ID of an ap keyspace, and 0 on cp. Its entries stay in the session when that is shortened,
@@ -55,7 +56,9 @@ type Watch struct {
 // have different orders, but none has a write before another that it depends on. A later watch can
 // continue this one: see Since and Change.Resume. q.From is 0, or 1 for everything in the log of
 // the replica. If the keyspace was ever cp, 1 is Invalid, and Since("") takes its place.
-func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option) (*Watch, error) {
+func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option) (_ *Watch, err error) {
+	call := store.Call{Name: "watch", Key: keyOrPrefix(q.Key, q.Prefix)}
+	defer k.describe(&err, call)
 	o, err := k.watchOptions(ctx, opts)
 	if err != nil {
 		return nil, err
@@ -67,7 +70,7 @@ func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option
 		return nil, invalid("a watch can resume from a token or from a revision, but not from both", "client.Since")
 	}
 	k.recorder.Skip(k.name, "a Watch")
-	w := &Watch{k: k.forInternalUse(), session: o.session, progress: o.progress, parent: ctx}
+	w := &Watch{k: k.forInternalUse(), call: call, session: o.session, progress: o.progress, parent: ctx}
 	w.life, w.end = k.c.whileOpen(ctx)
 	if err := w.establish(q, o); err != nil {
 		w.end()
@@ -78,7 +81,7 @@ func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option
 	}
 	if err := w.watcher.Run(w.life); err != nil {
 		w.end()
-		return nil, k.explain(err)
+		return nil, err
 	}
 	return w, nil
 }
@@ -142,6 +145,7 @@ func (w *Watch) Next(ctx context.Context) (Change, error) {
 	for !w.ended() {
 		u, outage := w.watcher.Take()
 		if outage != nil {
+			w.k.describe(&outage, w.call)
 			return Change{}, outage
 		}
 		if u == nil {
@@ -165,6 +169,7 @@ func (w *Watch) Next(ctx context.Context) (Change, error) {
 		}
 		resume, err := w.consume(ctx, u)
 		if err != nil {
+			w.k.describe(&err, w.call)
 			w.err = err
 			w.end()
 			break

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"time"
 )
 
@@ -120,27 +119,8 @@ type Error struct {
 	// TimedOut makes the error match context.DeadlineExceeded, whatever its Cause is. Only the Go client sets it.
 	// Nodes never send it.
 	TimedOut bool
-}
-
-func (e *Error) Error() string {
-	var b strings.Builder
-	b.WriteString(string(e.Code))
-	if e.Op != "" {
-		b.WriteString(" " + e.Op)
-	}
-	if e.Node != "" {
-		b.WriteString(" at " + e.Node)
-	}
-	if e.Msg != "" {
-		b.WriteString(": " + e.Msg)
-	}
-	if e.Code == NotLeader && e.Leader != "" {
-		b.WriteString(" (leader is " + e.Leader + ")")
-	}
-	if e.Cause != nil {
-		b.WriteString(": " + e.Cause.Error())
-	}
-	return b.String()
+	// Call is set by the Go client in the errors of data calls. Nodes never send it.
+	Call Call
 }
 
 // Retryable reports whether the same call may succeed later or elsewhere. It returns false for a write

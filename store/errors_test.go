@@ -105,6 +105,30 @@ func TestErrorTextNamesWhatAUserNeeds(t *testing.T) {
 	}
 }
 
+func TestErrorOfADataCallIsASentence(t *testing.T) {
+	put, inner := store.Call{Name: "put", Key: "k", Write: true}, &store.Error{Code: store.NotLeader, Op: "open-session", Msg: "inner"}
+	for _, c := range []struct {
+		err  store.Error
+		want string
+	}{
+		{store.Error{Code: store.Unavailable, Call: put, Node: "n2", Msg: "this node is slow", Cause: inner}, "Unavailable: put ks/k failed: n2 is slow. Nothing was written."},
+		{store.Error{Code: store.Invalid, Call: put, Node: "n2", Msg: `"this node"`, Cause: io.EOF}, `Invalid: put ks/k failed: "this node": EOF. Nothing was written.`},
+		{store.Error{Code: store.Canceled, Call: store.Call{Name: "scan", At: "n1"}, Cause: inner}, "Canceled: scan in ks at n1 failed: inner."},
+		{store.Error{Code: store.Denied, Call: store.Call{Name: "get", Key: "a\n\x1b\xff"}, Msg: "no"}, `Denied: get "ks/a\n\x1b\xff" failed: no.`},
+		{store.Error{Code: store.Denied, Call: store.Call{Name: "get", Key: strings.Repeat("é", 99)}, Msg: "no"}, "Denied: get ks/" + strings.Repeat("é", 48) + "… failed: no."},
+	} {
+		if c.err.Keyspace = "ks"; c.err.Error() != c.want {
+			t.Errorf("got  %v\nwant %s", &c.err, c.want)
+		}
+	}
+	for _, code := range store.Codes {
+		text := (&store.Error{Code: code, Call: put}).Error()
+		if !strings.HasPrefix(text, string(code)) || strings.Contains(text, "Nothing was written") == code.MaybeApplied() {
+			t.Errorf("%s misstates its code or its outcome", text)
+		}
+	}
+}
+
 func TestUnclassifiedErrorIsUnknown(t *testing.T) {
 	classified := &store.Error{Code: store.TooStale}
 	for _, c := range []struct {

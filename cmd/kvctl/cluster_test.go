@@ -73,14 +73,14 @@ func TestErrorOfAForwardedRequestNamesTheNodeOfAt(t *testing.T) {
 	kvctl(t, c, 0, "keyspace", "create", "single", "--mode", "cp", "--replicas", "1")
 	forwarded := 0
 	for _, node := range c.Nodes() {
-		said := kvctl(t, c, 5, "cas", "single/k", "old", "new", "--at", node, "--timeout", "30s")
-		if !strings.Contains(said, "Conflict cas at "+node) {
+		said := kvctl(t, c, 5, "cas", "single/k", "old", "new", "--at", node, "--timeout", "30s", "--explain")
+		if !strings.Contains(said, "error: Conflict: cas single/k at "+node+" failed") {
 			t.Errorf("--at %s: %s", node, said)
 		}
-		forwarded += strings.Count(said, ", forwarding to n")
+		forwarded += 1 - strings.Count(said, "detail: Conflict cas at "+node)
 	}
 	if forwarded != 1 {
-		t.Errorf("%d errors name a second node, want 1", forwarded)
+		t.Errorf("the details of %d errors name another node, want 1", forwarded)
 	}
 }
 

@@ -73,7 +73,7 @@ func (a *app) spareRoot(demo localcluster.Cluster) *cobra.Command {
 
 // execute runs one command line and returns the exit status.
 func (a *app) execute(ctx context.Context, args []string) int {
-	a.ui.Output, a.ui.At = guessOutput(args), ""
+	a.ui.Output, a.ui.Explain = guessOutput(args), false
 	a.target.Context = ctx
 	root := a.root()
 	data.AllowBarePrefix(root, args, func() *cobra.Command { return a.spareRoot(a.target.Demo) })

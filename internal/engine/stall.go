@@ -34,7 +34,7 @@ func (e *Engine) Admit() error {
 	}
 	return &store.Error{
 		Code: store.Overloaded, RetryAfter: stopPatience,
-		Msg: fmt.Sprintf("the disk is behind: no write was taken for %v", time.Since(s.since).Round(100*time.Millisecond)),
+		Msg: fmt.Sprintf("this node's disk is too slow, and has accepted no write for %v", time.Since(s.since).Round(100*time.Millisecond)),
 		Try: "fewer or smaller writes, or a faster disk",
 	}
 }

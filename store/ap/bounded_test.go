@@ -45,14 +45,14 @@ func TestTooStaleNamesTheMemberTheAgeAndTheBound(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		_, err := w.readErr("n1", bounded("k", 2*time.Second))
 		e := store.AsError(err)
-		if e.Code != store.TooStale || !strings.Contains(e.Msg, "member n3 last responded 10.") || !strings.Contains(e.Msg, "the bound is 2s") || e.Try == "" {
+		if e.Code != store.TooStale || !strings.Contains(e.Msg, "copy may be 10.") || !strings.Contains(e.Msg, "over the bound of 2s, because n3 has not") || e.Try == "" {
 			t.Errorf("%v", err)
 		}
 		w.stop("n1")
 		w.start("n1")
 		time.Sleep(time.Second)
 		_, err = w.readErr("n1", bounded("k", time.Hour))
-		if e := store.AsError(err); e.Code != store.TooStale || !strings.Contains(e.Msg, "member n3 has not responded since this replica started") {
+		if e := store.AsError(err); e.Code != store.TooStale || !strings.Contains(e.Msg, "may be older than the bound") {
 			t.Errorf("%v", err)
 		}
 	})

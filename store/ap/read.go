@@ -265,9 +265,9 @@ func (r *Replica) tooStale(ctx context.Context, began time.Time, bound time.Dura
 	}
 	peer, age, ok := r.tracker.Fresh.Oldest(began, vector)
 	if ok {
-		e.Msg = fmt.Sprintf("member %s last responded %v before the read began, the bound is %v", peer, age.Round(time.Millisecond), bound)
+		e.Msg = fmt.Sprintf("this replica's copy may be %v old, over the bound of %v, because %s has not confirmed it since", age.Round(time.Millisecond), bound, peer)
 	} else {
-		e.Msg = fmt.Sprintf("member %s has not responded since this replica started or this node's clock jumped backwards, and the bound is %v", peer, bound)
+		e.Msg = fmt.Sprintf("this replica's copy may be older than the bound of %v, because %s has not confirmed it", bound, peer)
 	}
 	return e
 }

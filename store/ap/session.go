@@ -26,8 +26,8 @@ func (r *Replica) await(ctx context.Context, op string, n codec.Need) (waited ti
 			return 0, r.annotate(op, err)
 		}
 		if v != nil {
-			if lost := v.Closures.Beyond(n.Vector); len(lost) > 0 {
-				return 0, r.lost(op, lost)
+			if len(v.Closures.Beyond(n.Vector)) > 0 {
+				return 0, r.fault(store.WritesLost, op, "writes that the session has seen are lost: no member has them", hint.SessionWritesLost.Try())
 			}
 			if v.Closures.Replaced(n.Closed) {
 				return 0, r.fault(store.WritesLost, op, lostText, "a new session")
@@ -51,28 +51,18 @@ func (r *Replica) await(ctx context.Context, op string, n codec.Need) (waited ti
 
 const mostNamed = 4 // dots in a message
 
-func (r *Replica) lost(op string, lost []causal.Dot) *store.Error {
-	return r.fault(store.WritesLost, op,
-		fmt.Sprintf("writes that the session has seen are lost: no member has them (up to %s)", lost[:min(mostNamed, len(lost))]),
-		hint.SessionWritesLost.Try())
-}
-
 func (r *Replica) unreachable(ctx context.Context, op string, v *state.View, n codec.Need) *store.Error {
-	elsewhere := hint.SessionWritesMissing.Try()
-	var e *store.Error
-	switch {
+	e := r.fault(store.SessionUnreachable, op, "this replica has not caught up with what the session has seen", hint.SessionWritesMissing.Try())
+	switch e.Cause = context.Cause(ctx); {
 	case v == nil:
-		e = r.fault(store.Unavailable, op, "the replica has not started", "another replica")
+		e.Code, e.Msg, e.Try = store.Unavailable, "this replica has not started", "another replica"
 	case !v.Closures.Knows(n.Closed):
-		e = r.fault(store.SessionUnreachable, op,
-			fmt.Sprintf("this replica has heard of closures of actors up to number %d, the session names %d", v.Closures.Number(), n.Closed), elsewhere)
+		e.Cause = fmt.Errorf("it knows the closures of actors up to number %d, the session names %d: %w", v.Closures.Number(), n.Closed, e.Cause)
 	default:
 		missing := v.Vector.Missing(n.History(v.Closures))
-		e = r.fault(store.SessionUnreachable, op,
-			fmt.Sprintf("%s writes of this session that this replica lacks (up to %s)", r.holdersOf(missing), missing[:min(mostNamed, len(missing))]),
-			elsewhere)
+		e.Msg = r.holdersOf(missing) + " writes of this session that this replica has not received"
+		e.Cause = fmt.Errorf("up to %s: %w", missing[:min(mostNamed, len(missing))], e.Cause)
 	}
-	e.Cause = context.Cause(ctx)
 	return e
 }
 

@@ -5,13 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -219,9 +220,9 @@ func (r *Replica) replicated(ctx context.Context, op string, d causal.Dot, w sto
 		case <-r.applier.Stopped():
 			cause = state.ErrStopped
 		}
-		e := r.fault(store.NotReplicated, op, fmt.Sprintf("the write %s is held by %d of the %d members asked for (here%s); it will spread when the others are reached",
-			d, result.Acked, result.Wanted, strings.Join(append([]string{""}, holders...), ", ")), "nothing, or read it back later")
-		e.Cause = cause
+		e := r.fault(store.NotReplicated, op, fmt.Sprintf("w=%v needs %d replicas, and only %s stored it in time",
+			w, result.Wanted, format.List(slices.Sorted(slices.Values(append(holders, r.cfg.Node))))), "waiting, or a later read; do not repeat the write")
+		e.Cause = fmt.Errorf("write %s: %w", d, cause)
 		return e
 	}
 	if waited := time.Since(began); result.Wanted > 1 {

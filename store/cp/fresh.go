@@ -81,11 +81,11 @@ func (f *freshness) proof() *time.Time {
 func (f *freshness) tooStale(bound time.Duration, began time.Time, cause error) *store.Error {
 	e := &store.Error{
 		Code: store.TooStale, Cause: cause,
-		Msg: fmt.Sprintf("nothing proves how fresh this replica is, and the bound is %v", bound),
+		Msg: fmt.Sprintf("this replica's copy may be older than the bound of %v, because no leader has confirmed it", bound),
 		Try: hint.StaleCP.Try(),
 	}
 	if age, known := proofAge(f.proof(), began); known {
-		e.Msg = fmt.Sprintf("this replica's last proof of freshness was %v old when the read began, the bound is %v", age.Round(time.Millisecond), bound)
+		e.Msg = fmt.Sprintf("this replica's copy may be %v old, over the bound of %v, because no leader has confirmed it since", age.Round(time.Millisecond), bound)
 	}
 	return e
 }

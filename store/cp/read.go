@@ -216,11 +216,11 @@ func (r *Replica) applyError(ctx context.Context, q store.Query, began time.Time
 	case ctx.Err() == nil:
 		return err
 	case index > 0:
-		return r.indexError(ctx, q, began, store.Expired(ctx, fmt.Sprintf("log entry %d and %v to be applied", index, after)))
+		return r.indexError(ctx, q, began, store.Expired(ctx, "this replica to catch up with the leader"))
 	}
 	return &store.Error{
 		Code: store.SessionUnreachable, Cause: context.Cause(ctx),
-		Msg: fmt.Sprintf("the session has seen %v, which is not here", after),
+		Msg: fmt.Sprintf("the session has seen %v, which this replica has not received", after),
 		Try: hint.ReplicaBehind.Try(),
 	}
 }

@@ -15,25 +15,21 @@ const title = (o: Operation) => `${o.do} ${o.keyspace}/${o.key}`;
 // pending is shown until the answer arrives.
 export const pending = (o: Operation) => h("p", { class: "pending" }, `${title(o)}: waiting for ${o.at || "a node"}…`);
 
-// Cause says why a node is unavailable, and what to try next.
-export interface Cause { why: string; next: string }
-
-// lines returns the answer to an operation. cause explains why the node may be unavailable.
-export function lines(o: Operation, r: Reply, cause?: Cause): Element[] {
+// lines returns the answer to an operation. remedy is what to try if the node is unavailable.
+export function lines(o: Operation, r: Reply, remedy?: string): Element[] {
   const proof = r.proof ? [proofOf(r.proof)] : [];
-  return r.error ? [...failed(o, r, r.error, cause), ...proof] : [...succeeded(o, r), ...proof];
+  return r.error ? [...failed(o, r, r.error, remedy), ...proof] : [...succeeded(o, r), ...proof];
 }
 
 // refused returns the lines for a request that the server has rejected.
 export const refused = (e: Refused) => [h("p", { class: "outcome fail" }, `✕ ${e.text}`)];
 
-function failed(o: Operation, r: Reply, e: Failure, cause?: Cause): Element[] {
-  const [why, next] = explain(e, cause);
+function failed(o: Operation, r: Reply, e: Failure, remedy?: string): Element[] {
+  const next = nextStep(e, remedy);
   const unknown = r.outcome === "unknown", took = duration(r.took_ms);
-  const effect = o.do === "get" ? "" : unknown ? "The write may have been applied. Read the key before you write again." : "Nothing was written.";
   return [
     h("p", { class: `outcome ${r.outcome}` }, `${marks[r.outcome]} ${title(o)}: ${unknown ? "no response after" : "rejected after"} ${took}`),
-    h("p", {}, `${why} ${effect}`), ...(next ? [h("p", {}, `Try: ${next}.`)] : []),
+    h("p", {}, named(e.message)), ...(next ? [h("p", {}, `Try: ${next}.`)] : []),
   ];
 }
 
@@ -45,13 +41,16 @@ function succeeded(o: Operation, r: Reply): Element[] {
   return [h("p", { class: "outcome ok" }, text), ...absent, ...(values.length ? [h("ul", { class: "values" }, ...values.map((v) => h("li", {}, shown(v))))] : [])];
 }
 
-// explain returns why an operation failed, and what to try next.
-function explain(e: Failure, cause?: Cause): [why: string, next: string] {
-  if (e.code === "SessionUnreachable") return ["This node is missing a write that this client has already seen.", "the previous node, Heal all, or New session"];
-  if (e.code === "TooStale") return ["This node cannot prove that its value is recent enough.", "another node, Heal all, or a weaker level"];
-  if (e.code === "LevelUnsupported") return ["This keyspace does not support this consistency level.", "another level, or a cp keyspace"];
-  if (cause && (e.code === "Unavailable" || e.code === "Unknown")) return [cause.why, cause.next];
-  return [`${named(e.message)}.`, advice(e)];
+// nextStep returns what to try after a failure, in terms of the controls of the page.
+function nextStep(e: Failure, remedy?: string): string {
+  switch (e.code) {
+    case "SessionUnreachable": return "the previous node, Heal all, or New session";
+    case "TooStale": return "another node, Heal all, or a weaker level";
+    case "LevelUnsupported": return "another level, or a cp keyspace";
+    case "Unknown": return "a read of the key before you write again";
+    case "Unavailable": return remedy ?? advice(e);
+    default: return advice(e);
+  }
 }
 
 // proofOf lists how an answer was produced and how fresh it is, as kvctl get --explain does.

@@ -40,7 +40,7 @@ export class Refused extends Error {
   // text returns the message, and what to try next.
   get text(): string {
     const next = advice(this.failure);
-    return this.message + (next ? `. Try: ${next}.` : "");
+    return next ? `${this.message.replace(/\.$/, "")}. Try: ${next}.` : this.message;
   }
 }
 

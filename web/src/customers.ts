@@ -116,19 +116,19 @@ async function run(c: Customer, what: Operation["do"]): Promise<void> {
       box.replaceChildren(...answer.refused(e as Refused));
       return;
     }
-    box.replaceChildren(...answer.lines(o, reply, cause(o)));
+    box.replaceChildren(...answer.lines(o, reply, remedy(o)));
     done();
   });
 }
 
-// cause returns why the node of an operation may be unavailable, or undefined.
-function cause(o: Operation): answer.Cause | undefined {
+// remedy returns what to try if the node of an operation is down or in a minority, or undefined.
+function remedy(o: Operation): string | undefined {
   const n = state?.nodes.find(({ id }) => id === o.at);
   if (!state || !n) return undefined;
-  if (n.state === "unreachable") return { why: `${o.at} is not responding.`, next: "another node" };
+  if (n.state === "unreachable") return "another node";
   if (2 * side(state, o.at).length > state.nodes.length) return undefined;
   const old = o.do === "get" && o.level !== "eventual" ? ", or the level eventual, which may return a stale value" : "";
-  return { why: `${o.at} cannot reach a majority of the nodes.`, next: `a node in the majority, or Heal all${old}` };
+  return `a node in the majority, or Heal all${old}`;
 }
 
 const place = () => `${keyspace()}/${key()}`;

@@ -92,7 +92,7 @@ func (n *Numbers) ledger(ctx context.Context) (*ledger, error) {
 		n.current.CompareAndSwap(l, nil)
 	}
 	if !deadline.Acquire(ctx, n.opening) {
-		return nil, store.Expired(ctx, "an exactly-once session")
+		return nil, store.Expired(ctx, "the leader to respond to an earlier write")
 	}
 	defer func() { <-n.opening }()
 	if l := n.current.Load(); l != nil {
@@ -124,7 +124,7 @@ func (l *ledger) add(ctx context.Context) (store.Request, error) {
 		select {
 		case <-wait:
 		case <-ctx.Done():
-			return r, store.Expired(ctx, "an earlier write of the session")
+			return r, store.Expired(ctx, "earlier writes of this client")
 		}
 	}
 }

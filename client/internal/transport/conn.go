@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -76,8 +77,12 @@ func (cc *Conn) Unreachable(cause error) error {
 		return refusal
 	}
 	e := *cc.to.Load()
+	dialFailed := errors.Is(cause, ErrNoNode)
 	if failure := cc.failure.Load(); failure != nil && *failure != nil {
-		cause = *failure
+		cause, dialFailed = *failure, true
+	}
+	if dialFailed && !errors.As(cause, new(*net.OpError)) { // messages show only causes of the network or the system
+		cause = &net.OpError{Op: "connect", Err: cause}
 	}
 	out := &store.Error{Code: store.Unavailable, Node: e.Node, Msg: e.String() + " cannot be reached", Cause: cause}
 	switch {

@@ -166,7 +166,7 @@ func errorText(err error) string {
 	e := protocol.Served(err)
 	text := kindOf(e) + " " + e.Error()
 	if try := hint.Translate(e.Try, hint.Redis); try != "" {
-		text += "; try: " + try
+		text = hint.Attach(strings.TrimSuffix(text, "."), try)
 	}
 	return text
 }

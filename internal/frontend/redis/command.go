@@ -199,12 +199,20 @@ func (k *call) authenticate(token string) (err error) {
 	return err
 }
 
-// explain makes an error of a read say that nothing was applied.
+// explain makes an error describe the command instead of one of its steps. That of a read says that nothing was applied.
 func (k *call) explain(err error) error {
-	if k.write {
+	if !k.write {
+		err = txn.AsRead(err)
+	}
+	if e, ok := errors.AsType[*store.Error](err); !ok || k.keyspace == nil || e.Call.Name == "" && !e.Retryable() {
 		return err
 	}
-	return txn.AsRead(err)
+	e := storeerr.Copy(err)
+	e.Keyspace, e.Call = cmp.Or(e.Keyspace, k.keyspace.Name()), store.Call{Name: strings.ToUpper(k.name), At: e.Call.At, Write: k.write}
+	if keys := k.keysOf(k.args); len(keys) == 1 {
+		e.Call.Key = string(keys[0])
+	}
+	return e
 }
 
 func unknownCommand(args [][]byte) error {

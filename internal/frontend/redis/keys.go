@@ -125,7 +125,7 @@ func (k *call) writeMany(commands []store.Command) (found int64, err error) {
 		}
 	}
 	if err != nil && written > 0 {
-		err = &store.Error{Code: store.Unknown, Msg: fmt.Sprintf("%d of %d keys were written", written, len(commands)), Cause: err, Try: "the command again"}
+		err = &store.Error{Code: store.Unknown, Msg: fmt.Sprintf("%d of %d keys were written, and then %s", written, len(commands), store.AsError(err).Why()), Cause: err, Try: "the command again"}
 	}
 	return found, err
 }

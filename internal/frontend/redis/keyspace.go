@@ -128,7 +128,7 @@ func (k *call) flushDB() error {
 		return err
 	})
 	if err != nil && deleted > 0 {
-		return &store.Error{Code: store.Unknown, Msg: "only some keys were deleted", Cause: err, Try: "the command again"}
+		return &store.Error{Code: store.Unknown, Msg: "only some keys were deleted, and then " + store.AsError(err).Why(), Cause: err, Try: "the command again"}
 	}
 	k.out.ok()
 	return err

@@ -115,13 +115,13 @@ func (a *limiter) refusal(by Limit) error {
 	e := &store.Error{Code: store.Overloaded, RetryAfter: retryAfter}
 	switch by {
 	case ByRequests:
-		e.Msg = fmt.Sprintf("%d reads and writes may be in progress at this node (--max-requests), and writes may take half of them", a.Requests)
-		e.Try = "fewer at a time, or more nodes"
+		e.Msg = fmt.Sprintf("this node has too many requests in progress; its --max-requests is %d, of which writes may take half", a.Requests)
+		e.Try = "fewer calls at a time, or more nodes"
 	case ByRate:
-		e.Msg = fmt.Sprintf("%d reads and writes may come in a second from one host (--client-rate), and writes may take what reads leave of it", a.Rate)
-		e.Try = "fewer in a second"
+		e.Msg = fmt.Sprintf("this host sends too many requests to this node; its --client-rate is %d per second, and reads come first", a.Rate)
+		e.Try = "fewer requests per second"
 	case ByMemory:
-		e.Msg = fmt.Sprintf("the large writes in progress at this node may have %d MiB, a share of its --memory", a.WriteBytes>>20)
+		e.Msg = fmt.Sprintf("this node has too many large writes in progress; they may take %d MiB of its --memory", a.WriteBytes>>20)
 		e.Try = "fewer large writes at a time, or more --memory"
 	}
 	return e

@@ -99,6 +99,17 @@ func Translate(try string, a Audience) string {
 	return try
 }
 
+// ForWrite replaces a hint that suggests a weaker read, which does not help a write. Both are in the terms of Go.
+func ForWrite(try string) string {
+	switch byText[try] {
+	case NoLeaderQuorum:
+		return NoLeaderReached.For(Go)
+	case SessionWritesMissing:
+		return SessionElsewhere.For(Go)
+	}
+	return try
+}
+
 // find returns the Hint that has this text, and its arguments. It returns nil if there is none.
 func find(try string) (h *Hint, args []any) {
 	if known := byText[try]; known != nil {

@@ -161,7 +161,7 @@ func (c *caller) record(k *keyspace, call history.Call, send func(context.Contex
 	defer c.unfinished.Delete(id)
 	a, err := send(ctx, c.client.Keyspace(k.Name))
 	if a.Group = (store.GroupID{Keyspace: k.ID, Shard: k.Shard(call.Key)}).String(); err != nil {
-		a.Message = err.Error()
+		a.Message = store.AsError(err).Detail()
 	}
 	c.rec.Complete(id, a)
 	if err == nil && call.Kind == history.Put {

@@ -29,7 +29,7 @@ type Console struct {
 	Out, Err io.Writer
 	Getenv   func(string) string
 	Output   string  // the value of -o: table or json
-	At       string  // the value of --at, for errors
+	Explain  bool    // the value of --explain, which adds the details of an error
 	Prompt   *Prompt // the prompt of the demo's shell, which also reads answers to questions; nil outside it
 }
 

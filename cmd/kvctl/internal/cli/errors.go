@@ -65,20 +65,11 @@ func (ui *Console) Report(err error) {
 		}{OutcomeOf(err), Describe(err)})
 		return
 	}
-	fmt.Fprintf(ui.Err, "%s %s\n", ui.Red("error:"), EscapeFor(ui.Err, lines(ui.AtEntry(err))))
+	fmt.Fprintf(ui.Err, "%s %s\n", ui.Red("error:"), EscapeFor(ui.Err, lines(err)))
 	fmt.Fprintf(ui.Err, "try: %s\n", EscapeFor(ui.Err, Advice(err)))
-}
-
-// AtEntry returns an error for printing. If the node of --at has forwarded the request, it names that node
-// first, and then the node that err names.
-func (ui *Console) AtEntry(err error) error {
-	e, ok := errors.AsType[*store.Error](err)
-	if !ok || ui.At == "" || e.Node == "" || e.Node == ui.At {
-		return err
+	if e, ok := errors.AsType[*store.Error](err); ok && ui.Explain {
+		fmt.Fprintf(ui.Err, "detail: %s\n", EscapeFor(ui.Err, e.Detail()))
 	}
-	both := *e
-	both.Node = ui.At + ", forwarding to " + e.Node
-	return errors.New(strings.Replace(err.Error(), e.Error(), both.Error(), 1)) // err may join several errors
 }
 
 // OutcomeOf returns store.OutcomeOf(err) for errors of a cluster. All other errors are Failed,
@@ -119,7 +110,7 @@ func lines(err error) string {
 // defaultHints holds the hint for each error code, for errors without a hint of their own.
 var defaultHints = map[store.Code]string{
 	store.NotLeader:          "again in a moment: a leader is being elected",
-	store.Unavailable:        "kvctl cluster status; during a partition, --at a node of the majority, or a read at --level eventual",
+	store.Unavailable:        "kvctl cluster status, another node with --at, or a longer --timeout",
 	store.Unknown:            "a read of the key before you repeat the write",
 	store.NotReplicated:      "nothing: the write is stored and will reach the other replicas; --w local does not wait for them",
 	store.LevelUnsupported:   "kvctl explain LEVEL",

@@ -69,7 +69,7 @@ func (d *access) flags(cmd *cobra.Command, timeout time.Duration, meaning string
 
 // explainFlag adds --explain to a command that gets a single answer, and so a single proof.
 func (d *access) explainFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&d.explain, "explain", false, "print which node responded, at which consistency level, and how old the value may be")
+	cmd.Flags().BoolVar(&d.explain, "explain", false, "print which node responded, at which consistency level, and how old the value may be; or the details of an error")
 }
 
 // printProof explains which replica answered, if --explain was given. JSON output has the proof
@@ -96,7 +96,7 @@ func (d *access) printProof(proof replies.Proof) {
 // answer.
 func (d *access) enter(ctx context.Context, keyspace string, do func(*client.Client, *client.Keyspace, []client.Option) error) error {
 	return d.target.WithClient(ctx, d.at, func(c *client.Client) error {
-		d.ui.At = d.at
+		d.ui.Explain = d.explain
 		opts, err := d.options(c)
 		if err != nil {
 			return err

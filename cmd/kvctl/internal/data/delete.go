@@ -238,7 +238,7 @@ func (d *prefixDelete) withProgress(ctx context.Context, err error) error {
 		e = &store.Error{Code: store.Unknown, Keyspace: e.Keyspace, Msg: "interrupted"}
 	}
 	e.Msg = fmt.Sprintf("%s; at least %d of %d keys are deleted", e.Msg, d.reply.Count, d.total)
-	e.Try = "the same command again, which deletes the rest"
+	e.Call.Write, e.Try = false, "the same command again, which deletes the rest"
 	return e
 }
 

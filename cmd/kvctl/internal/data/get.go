@@ -231,7 +231,7 @@ func (o *operation) showOne(g client.Got) {
 	key := shown([]byte(g.Key))
 	switch {
 	case g.Err != nil:
-		fmt.Fprintf(o.ui.Err, "%s: %s %s\n", key, o.ui.Red("error:"), cli.EscapeFor(o.ui.Err, cli.OneLine(o.ui.AtEntry(g.Err))))
+		fmt.Fprintf(o.ui.Err, "%s: %s %s\n", key, o.ui.Red("error:"), cli.EscapeFor(o.ui.Err, cli.OneLine(g.Err)))
 	case !g.Found:
 		fmt.Fprintf(o.ui.Err, "%s is absent\n", key)
 	default:

@@ -43,7 +43,7 @@ func (b *batch) describe(err error) *store.Error {
 	if e.Msg != "" {
 		where += ": "
 	}
-	e.Msg = where + e.Msg
+	e.Msg, e.Call = where+e.Msg, store.Call{Name: "import", At: e.Call.At} // other rows may have been written
 	return e
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -82,7 +82,7 @@ func (e *Endpoint) Quorum(ctx context.Context, key string, own KeyState) (KeySta
 			return KeyState{}, state.ErrStopped
 		}
 		if got.err != nil {
-			return KeyState{}, noMajority(ctx, silent, len(peers)-len(silent)+1, need+1, got.err)
+			return KeyState{}, noMajority(ctx, silent, len(peers)+1, need+1, got.err)
 		}
 		if !own.Vector.Covers(got.Vector) {
 			e.tracker.Fresh.AskNow(got.peer)
@@ -96,9 +96,9 @@ func (e *Endpoint) Quorum(ctx context.Context, key string, own KeyState) (KeySta
 	return merged, nil
 }
 
-func noMajority(ctx context.Context, silent []string, heard, needed int, last error) error {
+func noMajority(ctx context.Context, silent []string, members, needed int, last error) error {
 	e := store.Expired(ctx, "a majority of the members")
-	e.Msg = fmt.Sprintf("%d of the %d members needed for a majority have responded; no response from: %s", heard, needed, strings.Join(silent, ", "))
+	e.Msg = fmt.Sprintf("a quorum is %d of %d replicas, and %s did not respond to this node in time", needed, members, format.List(slices.Sorted(slices.Values(silent))))
 	e.Cause, e.Try = last, hint.NoReadQuorum.Try()
 	return e
 }

@@ -80,7 +80,7 @@ func (w *Write) withdraw(ctx context.Context, why error) (Result, error) {
 	case <-w.done: // a replica that stops still answers the writes that it has taken
 		return w.result, w.err
 	default:
-		return Result{}, &store.Error{Code: store.Unknown, Msg: "timed out while the write was being saved to disk", Cause: context.Cause(ctx)}
+		return Result{}, &store.Error{Code: store.Unknown, Msg: "this node did not finish saving it to disk in time", Cause: context.Cause(ctx)}
 	}
 }
 
@@ -94,7 +94,7 @@ func newWriteQueue(rounds *groupcommit.Rounds) *groupcommit.Queue[*Write] {
 // is not applied.
 func (a *Applier) Write(ctx context.Context, w *Write) (Result, error) {
 	if ctx.Err() != nil {
-		return Result{}, store.Expired(ctx, "its turn")
+		return Result{}, store.Expired(ctx, "earlier writes to be saved")
 	}
 	if err := a.space.Engine().Admit(); err != nil {
 		return Result{}, err
@@ -102,7 +102,7 @@ func (a *Applier) Write(ctx context.Context, w *Write) (Result, error) {
 	if w.done = make(chan struct{}); !a.local.Put(w) {
 		return Result{}, &store.Error{
 			Code: store.Overloaded, RetryAfter: 50 * time.Millisecond,
-			Msg: fmt.Sprintf("%d writes or %d bytes wait already", queueLen, queueBytes),
+			Msg: fmt.Sprintf("too many writes wait at this node; the limit is %d writes or %d bytes", queueLen, queueBytes),
 		}
 	}
 	select {
@@ -111,7 +111,7 @@ func (a *Applier) Write(ctx context.Context, w *Write) (Result, error) {
 	case <-a.stopped:
 		return w.withdraw(ctx, ErrStopped)
 	case <-ctx.Done():
-		return w.withdraw(ctx, store.Expired(ctx, "its turn"))
+		return w.withdraw(ctx, store.Expired(ctx, "earlier writes to be saved"))
 	}
 }
 

@@ -235,9 +235,9 @@ func raftError(ra *raft.Raft, err error) *store.Error {
 	case errors.Is(err, raft.ErrNotLeader):
 		return &store.Error{Code: store.NotLeader, Leader: leaderOf(ra)}
 	case errors.Is(err, raft.ErrEnqueueTimeout):
-		return &store.Error{Code: store.Overloaded, Msg: "the log took nothing for " + EnqueueTimeout.String(), RetryAfter: EnqueueTimeout, Cause: err}
+		return &store.Error{Code: store.Overloaded, Msg: "the leader could accept no write for " + EnqueueTimeout.String(), RetryAfter: EnqueueTimeout, Cause: err}
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return &store.Error{Code: store.NotLeader, Msg: "leadership is being handed over", Cause: err}
 	}
-	return &store.Error{Code: store.Unknown, Msg: "the leader lost its seat or its disk with the command in its log", Cause: err}
+	return &store.Error{Code: store.Unknown, Msg: "the leader accepted it, and then lost its leadership or its disk", Cause: err}
 }

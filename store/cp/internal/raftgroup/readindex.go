@@ -97,7 +97,7 @@ func (r *rounds) awaitRetry(ctx context.Context, changed <-chan struct{}, last e
 		return r.inst.stopping()
 	case <-ctx.Done():
 	}
-	e := store.Expired(ctx, "a majority to confirm the leader")
+	e := store.Expired(ctx, "a majority to confirm that this replica is up to date")
 	if !errors.Is(last, context.DeadlineExceeded) && !errors.Is(last, context.Canceled) {
 		e.Cause = last
 	}

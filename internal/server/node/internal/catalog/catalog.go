@@ -353,7 +353,7 @@ func noSuch(name string) error {
 func cannotAsk(name string, cause error) error {
 	return &store.Error{
 		Code: store.Unavailable, Keyspace: name, Cause: cause,
-		Msg: "this node does not know the keyspace " + name + " and cannot ask the catalog's majority",
+		Msg: "this node does not know the keyspace " + name + ", and cannot reach a majority to look it up",
 	}
 }
 

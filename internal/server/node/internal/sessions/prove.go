@@ -279,10 +279,10 @@ func (s *Service) unreachable(group store.GroupID, silent []string, cause error)
 	return e
 }
 
-// describe names a group and its keyspace for a message.
+// describe names the keyspace of a group for a message.
 func (s *Service) describe(group store.GroupID) string {
 	if k, ok := s.cfg.Catalog.Topology().KeyspaceByID(group.Keyspace); ok {
-		return fmt.Sprintf("keyspace %s, group %v", k.Name, group)
+		return "in keyspace " + k.Name
 	}
 	return "group " + group.String()
 }

@@ -1,0 +1,128 @@
+package client
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/storeerr"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/internal/text/hint"
+	"github.com/dialkv/dialkv/store"
+)
+
+// describe notes in a non-nil error which call the application has made. A call that consists of others
+// replaces their description.
+func (k *Keyspace) describe(err *error, call store.Call) {
+	if *err == nil || k.name == store.CatalogName {
+		return
+	}
+	e := storeerr.Copy(*err)
+	if call.At = k.c.cfg.At; k.c.local != nil {
+		call.At = k.c.local.Node()
+	}
+	e.Keyspace, e.Call = cmp.Or(e.Keyspace, k.name), call
+	if call.Write {
+		e.Try = hint.ForWrite(e.Try)
+	}
+	*err = e
+}
+
+// describeRead is describe for a query.
+func (k *Keyspace) describeRead(err *error, q *store.Query) {
+	if *err == nil {
+		return
+	}
+	call := store.Call{Name: opOf(*q), Key: q.Key}
+	if q.Scan() {
+		call.Key = keyOrPrefix("", q.Prefix)
+	}
+	if q.Level != store.LevelDefault {
+		call.Name = q.Level.String() + " " + call.Name
+	}
+	k.describe(err, call)
+}
+
+func keyOrPrefix(key, prefix string) string {
+	if prefix != "" {
+		return prefix + "*"
+	}
+	return key
+}
+
+// unserved reports whether an error says only that a node did not serve the call.
+func unserved(e *store.Error) bool {
+	return e.Reason == "" && (e.Code == store.Unavailable || e.Code == store.Unknown || e.Code == store.CircuitOpen)
+}
+
+// noteReported keeps the reason in a node's response. The first one that leaves the outcome open is kept to the end.
+func (k *call) noteReported(e *store.Error) {
+	if k.Reach == transport.Answered && unserved(e) && (k.reported == nil || !k.reported.MaybeApplied()) {
+		k.reported = e
+	}
+}
+
+// diagnose explains a failed call by all its attempts. The last one often says only that some node does not lead, or
+// that the time was up, so its message becomes a cause.
+func (k *call) diagnose(err error) error {
+	last := store.AsError(err)
+	if last == nil || !unserved(last) {
+		return err
+	}
+	e := *last
+	if e.Msg, e.Try = k.reason(last); e.MaybeApplied() || e.Try == "" { // such a write must not simply be repeated
+		e.Try = last.Try
+	}
+	if e.Msg != last.Msg && last.Cause != nil {
+		e.Cause = fmt.Errorf("%s: %w", last.Msg, last.Cause)
+	}
+	return &e
+}
+
+// reason returns the most useful fact that the client knows about a failed call, and a hint or "".
+func (k *call) reason(last *store.Error) (why, try string) {
+	router, members, leader := k.c.router, k.keyspace.Members(k.group.Shard), k.route.namedLeader
+	responds := func(node string) bool {
+		return k.c.isLocal(node) || router.Addr(node) == "" || router.Rank(node) != health.Silent
+	}
+	silent := slices.DeleteFunc(slices.Sorted(slices.Values(members)), responds)
+	who, evidence := "the client", " ("+format.List(silent)+" do not respond)"
+	if k.c.local != nil {
+		who = k.c.local.Node()
+	}
+	if len(silent) == 1 {
+		evidence = " (" + silent[0] + " does not respond)"
+	}
+	needsMajority := k.need().Class&health.Majority != 0 || k.op == "watch" && k.keyspace.Mode == store.CP
+	switch r := k.reported; {
+	case len(members) == 0:
+	case r == nil && !responds(leader) && k.c.cfg.Dial == nil: // the address may be wrong for this client
+		return "the leader " + leader + " cannot be reached at " + router.Addr(leader), hint.NodeUnreachable.For(hint.Go)
+	case r == nil && len(silent) == len(members) && len(members) > 1:
+		return who + " cannot reach any replica" + evidence, cmp.Or(last.Try, "kvctl cluster status, which shows the nodes that are down")
+	case needsMajority && 2*len(silent) >= len(members) && len(members) > 1:
+		return who + " cannot reach a majority" + evidence, k.majorityHint()
+	case r != nil && r.MaybeApplied() == last.MaybeApplied():
+		return r.Why(), cmp.Or(r.Try, hint.ReplicaBehind.For(hint.Go))
+	case !responds(leader):
+		return who + " cannot reach the leader " + leader, ""
+	case k.Reach == transport.Unanswered && (k.Wait.Err != nil || k.op == "watch"):
+		return k.Node + " did not respond in time", ""
+	}
+	return last.Msg, ""
+}
+
+// majorityHint returns what a call without a majority can do instead.
+func (op *operation) majorityHint() string {
+	switch {
+	case op.level != store.LevelDefault && op.keyspace.Mode == store.AP:
+		return hint.NoReadQuorum.For(hint.Go)
+	case op.level != store.LevelDefault:
+		return hint.NoLeaderQuorum.For(hint.Go)
+	case op.c.local == nil: // it has tried all nodes
+		return "again when kvctl cluster status shows a majority of the nodes"
+	}
+	return hint.NoLeaderReached.For(hint.Go)
+}
