@@ -101,11 +101,11 @@ func (k *call) reason(last *store.Error) (why, try string) {
 	case r == nil && !responds(leader) && k.c.cfg.Dial == nil: // the address may be wrong for this client
 		return "the leader " + leader + " cannot be reached at " + router.Addr(leader), hint.NodeUnreachable.For(hint.Go)
 	case r == nil && len(silent) == len(members) && len(members) > 1:
-		return who + " cannot reach any replica" + evidence, cmp.Or(last.Try, "kvctl cluster status, which shows the nodes that are down")
+		return who + " cannot reach any replica" + evidence, cmp.Or(last.Try, "kvctl cluster status, then start the nodes or repair the network")
 	case needsMajority && 2*len(silent) >= len(members) && len(members) > 1:
 		return who + " cannot reach a majority" + evidence, k.majorityHint()
 	case r != nil && r.MaybeApplied() == last.MaybeApplied():
-		return r.Why(), cmp.Or(r.Try, hint.ReplicaBehind.For(hint.Go))
+		return r.Why(), r.Try
 	case !responds(leader):
 		return who + " cannot reach the leader " + leader, ""
 	case k.Reach == transport.Unanswered && (k.Wait.Err != nil || k.op == "watch"):
@@ -117,12 +117,12 @@ func (k *call) reason(last *store.Error) (why, try string) {
 // majorityHint returns what a call without a majority can do instead.
 func (op *operation) majorityHint() string {
 	switch {
+	case op.c.local == nil: // it has tried all nodes
+		return "again when kvctl cluster status shows a majority of the nodes"
 	case op.level != store.LevelDefault && op.keyspace.Mode == store.AP:
 		return hint.NoReadQuorum.For(hint.Go)
 	case op.level != store.LevelDefault:
 		return hint.NoLeaderQuorum.For(hint.Go)
-	case op.c.local == nil: // it has tried all nodes
-		return "again when kvctl cluster status shows a majority of the nodes"
 	}
 	return hint.NoLeaderReached.For(hint.Go)
 }

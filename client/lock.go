@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,8 +82,8 @@ func taken(name string, err error) error {
 func asCall(err error, op string) error {
 	e := storeerr.Copy(err)
 	e.Op, e.Call = op, store.Call{}
-	if e.MaybeApplied() { // an unknown place in the queue expires with its lease
-		e.Try = cmp.Or(e.Try, "again: nothing was acquired")
+	if e.MaybeApplied() {
+		e.Msg, e.Try = e.Msg+", so nothing was acquired", "again when a majority is reachable; a place in the queue expires with its TTL"
 	}
 	return e
 }

@@ -34,7 +34,9 @@ func (p progress) after(op *operation, reach transport.Reach, err *store.Error) 
 		p.received++
 	}
 	if err.Code == store.SessionUnreachable || err.Code == store.TooStale && !p.failsFast(op) {
-		p.refusal = err
+		if p.refusal == nil || p.refusal.Code != err.Code || p.refusal.Node == err.Node { // the first node is the caller's own or nearest
+			p.refusal = err
+		}
 	}
 	return p
 }
@@ -170,7 +172,7 @@ func (p progress) outcome(op *operation, node string) error {
 	}
 	unheard := e.Code == store.Unavailable || e.Code == store.CircuitOpen || e.Code == store.Unknown && op.repeatable == anywhere ||
 		e.Code == store.NotLeader && !op.prefersLeader // the node has no open replica
-	if unheard && p.refusal != nil {
+	if p.refusal != nil && (unheard || e.Code == p.refusal.Code) {
 		// A replica that refused has given the reason, which says more than that others were silent.
 		e = p.refusal
 	}

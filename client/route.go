@@ -222,8 +222,8 @@ func (k *call) enter(ctx context.Context) bool {
 	k.c.note(ctx, "bulkhead full", tracing.Node.String(k.Node))
 	k.progress.last = &store.Error{
 		Code: store.Overloaded, Node: k.Node, RetryAfter: max(limit.Wait, leastBackoff),
-		Msg: fmt.Sprintf("the client has too many calls in progress at this node; its limit for a keyspace is %d", limit.Calls),
-		Try: "fewer calls at a time, or a higher Resilience.Bulkhead.Calls",
+		Msg: fmt.Sprintf("the client has too many calls in progress at this node; it allows %d per keyspace", limit.Calls),
+		Try: "fewer calls at a time, or a higher Resilience.Bulkhead.Calls in the Go client's Config",
 	}
 	return false
 }

@@ -29,9 +29,9 @@ func (e *Error) Error() string {
 	switch {
 	case !e.Call.Write:
 	case e.Code == NotReplicated:
-		result, effect = "was not confirmed", " The write is not undone, and continues to replicate."
+		result, effect = "was not confirmed", " The write is kept, and continues to replicate."
 	case e.MaybeApplied():
-		result, effect = "was not confirmed", " The write may have been applied, or may still be."
+		result, effect = "was not confirmed", " The write may have been applied, or may be applied later."
 	default:
 		effect = " Nothing was written."
 	}

@@ -201,7 +201,7 @@ func (f *failing) checkMessage(keyspace, key string, err error) {
 		items, _ := f.nodes.Peek(node, keyspace, key) // the node may be down
 		written = written || len(items) > 0
 	}
-	if written && strings.Contains(text, "Nothing was written") || !written && strings.Contains(text, "is not undone") {
+	if written && strings.Contains(text, "Nothing was written") || !written && strings.Contains(text, "is kept") {
 		f.t.Errorf("written: %v, after %s", written, text)
 	}
 }

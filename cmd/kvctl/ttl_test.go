@@ -22,7 +22,7 @@ func TestTTLCommands(t *testing.T) {
 		{"ttl set orders/k 1h -o json", 3, `"found":false`},
 		{"incr orders/k --ttl 87600h --keep-ttl", 0, `^1\n$`},
 		{"incr orders/k --ttl 1h --keep-ttl", 0, `^2\n$`},
-		{"put orders/k 7 --keep-ttl", 0, `replaced revision \d+\n$`},
+		{"put orders/k 7 --keep-ttl", 0, `replaced \d+\n$`},
 		{"ttl get orders/k", 0, `^(87599h5|87600h)`},
 		{"ttl set orders/k 1h --if-revision 1", 5, `Conflict`},
 		{"ttl set orders/k 90m", 0, `expires in 1h30m0s\n$`},

@@ -389,7 +389,7 @@ func TestWritesOfADeadNodeAreNamedAndKept(t *testing.T) {
 		w.kill(w.far)
 
 		began := time.Now()
-		refused(t, s.tryPut(groups[1], "w"), store.SessionUnreachable, w.far+" may have writes of this session that no reachable node has")
+		refused(t, s.tryPut(groups[1], "w"), store.SessionUnreachable, w.far+" may have them but does not respond")
 		s.mustWait(groups[0], store.Causal)
 		missing := s.missing()
 		if took := time.Since(began); took > 2*s.wait+550*time.Millisecond {

@@ -54,10 +54,10 @@ var (
 	})
 	SessionWritesMissing = define(texts{
 		Wire:  "again when that node is reachable, a new session, or --level eventual if older is acceptable",
-		Kvctl: "again when that node is reachable, a new session, or --level eventual if stale data is acceptable",
-		Go:    "again when that node is reachable, a new session, or client.At(client.Eventual) if stale data is acceptable",
-		HTTP:  "again when that node is reachable, a new session, or Kv-Level: eventual if stale data is acceptable",
-		Redis: "again when that node is reachable, a new session, or a read at the level eventual if stale data is acceptable",
+		Kvctl: "the node that has the writes, again later, a new session, or --level eventual if stale data is acceptable",
+		Go:    "the node that has the writes, again later, a new session, or client.At(client.Eventual) if stale data is acceptable",
+		HTTP:  "the node that has the writes, again later, a new session, or Kv-Level: eventual if stale data is acceptable",
+		Redis: "the node that has the writes, again later, a new session, or a read at the level eventual if stale data is acceptable",
 	})
 	SessionWritesLost = define(texts{
 		Wire:  "to drop the token, or the --session file, and to read again what it was about",

@@ -110,7 +110,7 @@ func lines(err error) string {
 // defaultHints holds the hint for each error code, for errors without a hint of their own.
 var defaultHints = map[store.Code]string{
 	store.NotLeader:          "again in a moment: a leader is being elected",
-	store.Unavailable:        "kvctl cluster status, another node with --at, or a longer --timeout",
+	store.Unavailable:        "again with a longer --timeout; kvctl cluster status shows which nodes respond",
 	store.Unknown:            "a read of the key before you repeat the write",
 	store.NotReplicated:      "nothing: the write is stored and will reach the other replicas; --w local does not wait for them",
 	store.LevelUnsupported:   "kvctl explain LEVEL",

@@ -137,7 +137,7 @@ func done(r *reply) string {
 	case *r.Replaced == 0:
 		return fmt.Sprintf("ok, revision %d", *r.Revision)
 	}
-	return fmt.Sprintf("ok, revision %d, replaced revision %d", *r.Revision, *r.Replaced)
+	return fmt.Sprintf("ok, revision %d, replaced %d", *r.Revision, *r.Replaced)
 }
 
 // CAS returns the command kvctl cas.

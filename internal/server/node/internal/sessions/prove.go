@@ -274,7 +274,7 @@ func (s *Service) unreachable(group store.GroupID, silent []string, cause error)
 	if len(silent) == 0 {
 		e.Msg, e.Cause = fmt.Sprintf("no reachable node has the writes that this session has seen (%s)", s.describe(group)), cause
 	} else {
-		e.Msg = fmt.Sprintf("%s may have writes of this session that no reachable node has (%s)", strings.Join(silent, " or "), s.describe(group))
+		e.Msg = fmt.Sprintf("it depends on earlier writes of the session %s, and %s may have them but does not respond", s.describe(group), strings.Join(silent, " or "))
 	}
 	return e
 }
