@@ -18,6 +18,8 @@ type arrivals struct {
 	bytes  int
 	// err has ended the stream after these frames.
 	err error
+	// resume is set if the inbox is full. Closing it lets more frames arrive.
+	resume chan struct{}
 }
 
 type arrival struct {
@@ -48,13 +50,16 @@ func (in inbox) fill(ctx context.Context, s Stream) {
 			return
 		}
 		a.frames, a.bytes = append(a.frames, arrival{f, time.Now()}), a.bytes+len(b)
+		if a.bytes+len(a.frames)*frameOverhead < frameBytes {
+			in <- a
+			continue
+		}
+		a.resume = make(chan struct{})
 		in <- a
-		if a.bytes+len(a.frames)*frameOverhead >= frameBytes {
-			select {
-			case in <- arrivals{}: // a has been taken
-			case <-ctx.Done():
-				return
-			}
+		select {
+		case <-a.resume:
+		case <-ctx.Done():
+			return
 		}
 	}
 }

@@ -208,6 +208,9 @@ func (p *puller) receive(in inbox) error {
 			if p.e.cfg.Pace != nil && a.bytes > 0 {
 				p.e.cfg.Pace(p.ctx, a.bytes)
 			}
+			if a.resume != nil { // only now, so that the link rests too
+				close(a.resume)
+			}
 			if err := cmp.Or(p.apply(a.frames), a.err); err != nil {
 				return err
 			}
