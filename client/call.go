@@ -223,7 +223,11 @@ func (k *call) decide(f failure) decision {
 // isSilent. A wrong guess is corrected even if other calls have used up the budget.
 func (k *call) takeRetry(ctx context.Context, delay time.Duration) bool {
 	lesser := refusesLevel(k.progress.last) || k.progress.last.Code == store.Overloaded
-	allowed := k.Wait.Err == errSilent || k.c.budget.TakeRetry(lesser) || !lesser && k.c.cfg.Resilience.Budget > 0 && k.guessedWrong(ctx)
+	allowed := k.Wait.Err == errSilent || k.c.budget.TakeRetry(lesser)
+	if !allowed && !lesser && k.c.cfg.Resilience.Budget > 0 && k.guessedWrong(ctx) {
+		allowed = true
+		k.c.budget.Overdraw()
+	}
 	notify(k.c.cfg.Observe.Retry, RetryEvent{k.op, k.keyspace.Name, delay, !allowed})
 	return allowed
 }

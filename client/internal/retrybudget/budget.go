@@ -104,6 +104,13 @@ func (b *Budget) TakeRetry(lesser bool) bool {
 	return true
 }
 
+// Overdraw takes a retry that the budget lacks. Later calls repay it, unless one succeeds first.
+func (b *Budget) Overdraw() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.all.spent++
+}
+
 func (p *allowance) earn(calls uint64) {
 	p.earned = min(p.earned+float64(calls)*p.share, p.spent+p.most)
 }
