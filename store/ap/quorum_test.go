@@ -106,7 +106,7 @@ func TestQuorumReadWithoutAMajorityIsUnavailable(t *testing.T) {
 		w.cut([]string{"n1"}, []string{"n2", "n3"})
 		_, err := w.readErr("n1", quorumOf("k"))
 		e := store.AsError(err)
-		if e.Code != store.Unavailable || !strings.Contains(e.Msg, "1 of the 2") || !strings.Contains(e.Msg, "n2, n3") || e.Try == "" {
+		if e.Code != store.Unavailable || !strings.Contains(e.Msg, "2 of 3") || !strings.Contains(e.Msg, "n2 and n3") || e.Try == "" {
 			t.Errorf("%v", err)
 		}
 		w.read("n2", quorumOf("k"))
