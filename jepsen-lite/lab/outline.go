@@ -8,6 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/observe/inside"
 	"github.com/dialkv/dialkv/internal/teaching/anomaly"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 )
 
@@ -99,9 +100,5 @@ func clipped(v any, most int) string {
 	if encoder.Encode(v) != nil {
 		return fmt.Sprint(v)
 	}
-	text := strings.TrimSuffix(b.String(), "\n")
-	if len(text) > most {
-		return strings.ToValidUTF8(text[:most], "") + "…"
-	}
-	return text
+	return format.Shorten(strings.TrimSuffix(b.String(), "\n"), most)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -77,16 +78,7 @@ type opEnded struct {
 // maxLabel is the maximum length in bytes of a key or a value on the timeline.
 const maxLabel = 60
 
-func shorten(s string) string {
-	if len(s) <= maxLabel {
-		return s
-	}
-	cut := maxLabel
-	for cut > 0 && !utf8.RuneStart(s[cut]) {
-		cut--
-	}
-	return s[:cut] + "…"
-}
+func shorten(s string) string { return format.Shorten(s, maxLabel) }
 
 // clientName matches the client names that a browser may choose.
 var clientName = regexp.MustCompile(`^[a-z0-9 -]{1,24}$`)
