@@ -177,7 +177,7 @@ func boundedRead(t *testing.T, m *member, bound time.Duration, log []wrote, must
 	}
 	page, err := m.replica.Read(within(t, wait), store.Query{Key: "k", Level: store.Bounded, Bound: bound})
 	if err != nil {
-		if e := store.AsError(err); e.Code != store.TooStale || e.Try == "" || !strings.Contains(e.Msg, "old when the read began") || must {
+		if e := store.AsError(err); e.Code != store.TooStale || e.Try == "" || !strings.Contains(e.Msg, "old, over the bound") || must {
 			t.Fatalf("%s: %+v", m.name, e)
 		}
 		return false

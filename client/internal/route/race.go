@@ -86,9 +86,11 @@ func (r *race) ask(ctx context.Context, e transport.Endpoint) fetched {
 	return fetched{e, time.Since(began), err}
 }
 
-// note records the result of a request. Unauthenticated says more than that other endpoints are unreachable.
+// note records the result of a request. Unauthenticated, or a node's response about the keyspace, says more than that
+// other endpoints are unreachable.
 func (r *race) note(err error) {
-	if !isFinal(r.err) && (isFinal(err) || store.AsError(r.err).Code != store.Unauthenticated) {
+	had, got := store.AsError(r.err), store.AsError(err)
+	if !isFinal(r.err) && (isFinal(err) || had.Code != store.Unauthenticated && (had.Op != "topology" || got.Keyspace != "")) {
 		r.err = err
 	}
 }

@@ -15,7 +15,9 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -203,7 +205,9 @@ func (c *call) writeIf(write writeFunc) (client.Result, error) {
 		// The session makes the write fail if the group is restored after this read.
 		item, err := c.keyspace.Get(ctx, c.key, client.In(c.session))
 		if err != nil {
-			return client.Result{}, err
+			e := storeerr.Copy(err)
+			e.Call.Name, e.Call.Write, e.Try = strings.ToLower(c.Method), true, hint.ForWrite(e.Try)
+			return client.Result{}, e
 		}
 		if item.Proof.Role == replies.APRole {
 			return client.Result{}, &store.Error{Code: store.Unsupported, Msg: "writes to an ap keyspace have no conditions", Try: "Kv-Context, or a cp keyspace"}

@@ -75,7 +75,7 @@ func (d *access) explainFlag(cmd *cobra.Command) {
 // printProof explains which replica answered, if --explain was given. JSON output has the proof
 // already.
 func (d *access) printProof(proof replies.Proof) {
-	if !d.explain || d.ui.WantsJSON() {
+	if !d.explain || d.ui.WantsJSON() || proof.Role == "" { // a failed call may have no proof
 		return
 	}
 	if proof.Vector != "" {

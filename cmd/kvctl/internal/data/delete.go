@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -194,7 +195,11 @@ func (d *prefixDelete) run(ctx context.Context, cmd *cobra.Command, place string
 	d.defaultTimeout = !cmd.Flags().Changed("timeout")
 	noteStar(d.ui, "delete", keyspace, "prefix", d.prefix)
 	return d.enter(ctx, keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {
-		err := d.ask(ctx, k, opts)
+		err := withHint(d.ask(ctx, k, opts), func(e *store.Error) {
+			if e.Call.Name != "" { // the count has failed
+				e.Call.Name, e.Call.Write, e.Try = "delete", true, hint.ForWrite(e.Try)
+			}
+		})
 		if err == nil {
 			err = d.withProgress(ctx, d.deleteAll(ctx, k, opts))
 		}

@@ -248,9 +248,6 @@ func writeReply(result client.Result, err error) *reply {
 
 // explain describes in words which replica responded, at which level, and how stale its data may be.
 func explain(r replies.Proof) string {
-	if r.Node == "" {
-		return "no node responded"
-	}
 	s := fmt.Sprintf("served by %s, %s of group %s", r.Node, r.Role, r.Group)
 	if r.Term > 0 {
 		s += fmt.Sprintf(" in term %d", r.Term)

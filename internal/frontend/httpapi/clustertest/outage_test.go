@@ -68,6 +68,26 @@ func TestWatchWithoutMajoritySaysSoAndContinuesLater(t *testing.T) {
 }
 
 // An ap replica serves a watch without the others, so a watch without changes must stay open.
+func TestProblemNamesTheWriteAndNotItsSteps(t *testing.T) {
+	clienttest.Bubble(t, func(t *testing.T) {
+		c := clienttest.Start(t, clienttest.Config{})
+		c.Create(clienttest.Keyspace{Name: "orders", Mode: store.CP})
+		h := handlerOf(c.At("n1"))
+		c.Isolate("n1")
+		time.Sleep(5 * time.Second)
+		for keyspace, header := range map[string]http.Header{"orders": {"If-Match": {"*"}}, "other": {}} {
+			r, w := httptest.NewRequestWithContext(t.Context(), http.MethodPut, "http://localhost/v1/keyspaces/"+keyspace+"/keys/k", nil), httptest.NewRecorder()
+			r.Header = header
+			h.ServeHTTP(w, r)
+			for _, want := range []string{"Unavailable: put " + keyspace + "/k at n1 failed: n1 ", "cannot reach a majority", "Nothing was written."} {
+				if !strings.Contains(w.Body.String(), want) {
+					t.Errorf("%q is missing in %s", want, w.Body)
+				}
+			}
+		}
+	})
+}
+
 func TestQuietApWatchOutlastsAPartition(t *testing.T) {
 	clienttest.Bubble(t, func(t *testing.T) {
 		c := clienttest.Start(t, clienttest.Config{})

@@ -75,7 +75,7 @@ func TestWriteThatMayBeAppliedIsUnknown(t *testing.T) {
 	c := start(t, 2)
 	r := c.connect(t, 0, "SELECT carts", "SET a 1")
 	c.stops[1]()
-	r.check([][2]string{{"SET a 2", "-UNKNOWN NotReplicated…"}, {"GET a", "2"}}...)
+	r.check([][2]string{{"SET a 2", "-UNKNOWN NotReplicated: SET carts/a at n1 was not confirmed: …"}, {"GET a", "2"}}...)
 }
 
 func TestConnectionCommands(t *testing.T) {

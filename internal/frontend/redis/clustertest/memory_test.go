@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -56,14 +57,14 @@ func setOf(key string, length int) string {
 	return fmt.Sprintf("*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n%s", len(key), key, length, strings.Repeat("v", length)) + "\r\n"
 }
 
-const noMemory = "-TRYAGAIN Overloaded: the node has no memory"
+var noMemory = regexp.MustCompile(`^-TRYAGAIN Overloaded: (.* failed: )?the node has no memory`)
 
 func TestLargeCommandIsRefusedWhileOthersTakeTheMemory(t *testing.T) {
 	slow, other := start(t, 1).serveWithin(t, budget.New(1<<20, time.Hour))
 	whole := setOf("a", 900_000)
 	slow.Send(whole[:len(whole)-10])
 	other.Send(setOf("b", 300_000))
-	if got := other.Answer(); !strings.HasPrefix(got, noMemory) {
+	if got := other.Answer(); !noMemory.MatchString(got) {
 		t.Errorf("got %s, want %s", got, noMemory)
 	}
 	other.check([2]string{"PING", "+PONG"})
@@ -84,7 +85,7 @@ func TestClientThatDoesNotReadTakesLimitedMemory(t *testing.T) {
 	if begin, err := silent.In.Peek(1); err != nil || begin[0] != '$' {
 		t.Fatalf("the first answer begins with %q: %v", begin, err)
 	}
-	if got := other.Do("GET a"); !strings.HasPrefix(got, noMemory) {
+	if got := other.Do("GET a"); !noMemory.MatchString(got) {
 		t.Errorf("got %.100s, want %s", got, noMemory)
 	}
 	if err := silent.Close(); err != nil {
@@ -141,7 +142,9 @@ func onlyWhatCanFit(t *testing.T) {
 
 	others := memory.Open(func() bool { return false })
 	others.Add(8 << 20)
-	r.check([2]string{fits, noMemory + "…"})
+	if got := r.Do(fits); !noMemory.MatchString(got) {
+		t.Errorf("got %.100s, want %s", got, noMemory)
+	}
 	others.Close()
 	r.check([2]string{fits, ":600000"})
 }
