@@ -269,13 +269,14 @@ func (f *failing) calls(value []byte) (calls []dataCall) {
 type failing struct {
 	t       *testing.T
 	nodes   *localcluster.Memory
-	session *client.Session // of the reads
+	session *client.Session     // of the reads
+	wait    func(time.Duration) // in virtual time
 }
 
 func startFailing(t *testing.T) *failing {
 	t.Cleanup(func() { time.Sleep(time.Minute) }) // for the goroutines of closed connections
 	nodes, err := localcluster.NewMemory(t.Context(), localcluster.MemoryConfig{Nodes: 3, Latency: time.Millisecond})
-	f := &failing{t: t, nodes: nodes}
+	f := &failing{t: t, nodes: nodes, wait: time.Sleep}
 	f.must(err)
 	t.Cleanup(func() { f.must(nodes.Close()) })
 	c := f.open("", nil)
@@ -330,14 +331,14 @@ func (f *failing) partition(sides string) {
 
 func (f *failing) lastingPartition(sides string) {
 	f.partition(sides)
-	time.Sleep(5 * time.Second)
+	f.wait(5 * time.Second)
 }
 
 func (f *failing) kill(nodes ...string) {
 	for _, node := range nodes {
 		f.must(f.nodes.Kill(f.t.Context(), node))
 	}
-	time.Sleep(5 * time.Second)
+	f.wait(5 * time.Second)
 }
 
 func (f *failing) degrade(rule link.Rule) {

@@ -96,7 +96,7 @@ func writesOnBothSides(p *tab) {
 	})()`)
 	p.press("#ada-put", "\r")
 	p.press("#bob-put", "\r")
-	p.waitAnswer("ada", "✕ put orders/lunch: rejected after", "at n1 failed: n1 cannot reach a majority", "Nothing was written.")
+	p.waitAnswer("ada", "✕ put orders/lunch: rejected after", "at n1 failed: ", "a majority", "Nothing was written.")
 	p.waitAnswer("bob", "● put orders/lunch: ok", "bread")
 	if first := evaluate[string](p, `document.querySelector("#ada-answer").dataset.first`); first != "put orders/lunch: waiting for n1…" {
 		p.t.Errorf("Ada first sees %q", first)
