@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/audit"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/causal"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/crdt"
@@ -142,7 +141,13 @@ func Reject(err error) Report {
 }
 
 // clip limits the length of a sentence, which may quote a whole line of the history.
-func clip(s string) string { return format.Shorten(s, 2000) }
+func clip(s string) string {
+	const most = 2000
+	if len(s) <= most {
+		return s
+	}
+	return strings.ToValidUTF8(s[:most], "") + "…"
+}
 
 func unknownChecker(name string) Result {
 	return Result{
