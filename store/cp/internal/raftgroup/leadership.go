@@ -62,6 +62,9 @@ func (g *Group) watchLeadership(ctx context.Context, ra *raft.Raft, observations
 		select {
 		case <-observations:
 			g.inst.changed.All()
+			if g.Leads() { // the successor of a transfer still has long timeouts, and may need Raft's own heartbeats
+				g.timers.CheckTimeouts()
+			}
 			if cancel := g.rounds.cancelRound.Load(); cancel != nil {
 				(*cancel)()
 			}

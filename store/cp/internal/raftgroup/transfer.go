@@ -124,7 +124,10 @@ func (g *Group) completeTransfer(ctx context.Context, ra *raft.Raft, next succes
 		defer g.redirectTo.Store(nil)
 	}
 	defer g.timers.useFastTimers(ra)() // a failed transfer lasts for Raft's election time-out
-	defer g.beginTransfer()()
+	g.log.transfers.Add(1)             // Propose now rejects entries
+	g.log.grown.All()
+	defer g.transferEnded.All()
+	defer g.log.transfers.Add(-1)
 	if err := g.awaitLogAt(ctx, ra, to, g.timers.heartbeatTimeout()+next.behind); err != nil {
 		return err
 	}
@@ -156,16 +159,6 @@ func (g *Group) awaitDeposed(ctx context.Context, ra *raft.Raft, err error) bool
 		g.inst.awaitChange(ctx, maxBackoff/2, deposed)
 	}
 	return deposed()
-}
-
-// beginTransfer makes Propose reject entries until end is called.
-func (g *Group) beginTransfer() (end func()) {
-	g.log.transfers.Add(1)
-	g.log.grown.All()
-	return func() {
-		g.log.transfers.Add(-1)
-		g.transferEnded.All()
-	}
 }
 
 // Redirect adds the next leader to a NotLeader error that names none, so that the caller need not search for it.
