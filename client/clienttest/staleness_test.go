@@ -28,11 +28,20 @@ type sampled struct {
 
 // inBothModes runs f on a cp and an ap keyspace, whose key k has the same value at all replicas.
 func inBothModes(t *testing.T, share float64, f func(*testing.T, store.Mode, sampled)) {
+	inBothModesApart(t, 0, share, f)
+}
+
+// inBothModesApart delays all links before it chooses the nodes, because a sudden delay may cause an election.
+func inBothModesApart(t *testing.T, delay time.Duration, share float64, f func(*testing.T, store.Mode, sampled)) {
 	for _, mode := range []store.Mode{store.CP, store.AP} {
 		t.Run(mode.String(), func(t *testing.T) {
 			clienttest.Bubble(t, func(t *testing.T) {
 				s := sampled{Cluster: clienttest.Start(t, clienttest.Config{}), writerNode: "n1", events: make(chan client.StalenessEvent, 10_000)}
 				s.Create(clienttest.Keyspace{Name: "orders", Mode: mode})
+				if delay > 0 {
+					s.Slow("*", delay)
+					time.Sleep(10 * time.Second)
+				}
 				if mode == store.CP {
 					s.writerNode = s.Leader("orders", "")
 				}
@@ -65,8 +74,7 @@ func (s sampled) read(t *testing.T, want string) client.StalenessEvent {
 
 func TestSampledStalenessAgreesWithTheHistory(t *testing.T) {
 	linktest.Large(t)
-	inBothModes(t, 0.5, func(t *testing.T, mode store.Mode, s sampled) {
-		s.Slow("*", 40*time.Millisecond)
+	inBothModesApart(t, 40*time.Millisecond, 0.5, func(t *testing.T, mode store.Mode, s sampled) {
 		var lines history.Buffer
 		var all sync.WaitGroup
 		recorder, end := history.NewRecorder(&lines), time.Now().Add(5*time.Second)

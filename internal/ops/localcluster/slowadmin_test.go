@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -162,6 +163,9 @@ func TestStatusTellsStuckFromSlow(t *testing.T) {
 				defer at.Close()
 				if c.mode == store.CP {
 					at = s.outside // n1 may be unable to forward the value
+					if _, leaders := replicas(t, s, "jobs"); slices.Contains(slices.Collect(maps.Values(leaders)), c.rule.To) {
+						c.rule.To = "n2" // a leader receives no entries
+					}
 				}
 				s.must(nil, s.SetFaults(s.ctx(), []link.Rule{c.rule}))
 				_, _ = at.Keyspace("jobs").Put(within(t, time.Second), "large", make([]byte, store.MaxValue)) // may be Unknown
