@@ -72,7 +72,7 @@ func (k *call) diagnose(err error) error {
 		return err
 	}
 	e := *last
-	if e.Msg, e.Try = k.reason(last); e.MaybeApplied() || e.Try == "" { // such a write must not simply be repeated
+	if e.Msg, e.Try = k.reason(&e); e.MaybeApplied() || e.Try == "" { // such a write must not simply be repeated
 		e.Try = last.Try
 	}
 	if e.Msg != last.Msg && last.Cause != nil {
@@ -81,7 +81,8 @@ func (k *call) diagnose(err error) error {
 	return &e
 }
 
-// reason returns the most useful fact that the client knows about a failed call, and a hint or "".
+// reason returns the most useful fact that the client knows about a failed call, and a hint or "". It may
+// change the Node of the error to the one that the fact is about.
 func (k *call) reason(last *store.Error) (why, try string) {
 	router, members, leader := k.c.router, k.keyspace.Members(k.group.Shard), k.route.namedLeader
 	responds := func(node string) bool {
@@ -99,6 +100,7 @@ func (k *call) reason(last *store.Error) (why, try string) {
 	switch r := k.reported; {
 	case len(members) == 0:
 	case r == nil && !responds(leader) && k.c.cfg.Dial == nil: // the address may be wrong for this client
+		last.Node = leader
 		return "the leader " + leader + " cannot be reached at " + router.Addr(leader), hint.NodeUnreachable.For(hint.Go)
 	case r == nil && len(silent) == len(members) && len(members) > 1:
 		return who + " cannot reach any replica" + evidence, cmp.Or(last.Try, "kvctl cluster status, then start the nodes or repair the network")

@@ -115,7 +115,7 @@ func (k *call) checkStrongRead() error {
 		k.c.discovery.PingExpired([]string{leader}, need)
 	}
 	if k.permit.Node.Standing(need, now).Rank == health.Unable {
-		return reportedError{&store.Error{Code: store.Unavailable, Node: k.Node, Msg: "this node cannot reach a majority"}}
+		return reportedError{&store.Error{Code: store.Unavailable, Node: k.Node, Msg: "this node cannot reach a majority", Try: k.majorityHint()}}
 	}
 	if !k.permit.Node.PresentSince(now.Add(-strongReadCheck / 2)) {
 		k.c.discovery.Ping(k.Node)
