@@ -94,6 +94,7 @@ func TestAPScanAcrossAMigration(t *testing.T) {
 		}
 		return writes + fmt.Sprintf(`c 5-20 scan - group=%s answer{"vectors":[%q],"items":[%s]}`, group, vector, strings.Join(items, ","))
 	}
+	replicated := strings.ReplaceAll(scan("8/0", "C:1"), "served_by=n1", "served_by=n1 w=majority")
 	lose := func(node string) string { return "\nks line 6 " + `{"type":"loss","nodes":["` + node + `"]}` }
 	runSetbackCases(t, []setbackCase{
 		{"a copy has a new dot", "lww", "scan", scan("8/0", "B:1,C:1", "x 2 C:1", "y 3 B:1"), Pass, ""},
@@ -103,6 +104,8 @@ func TestAPScanAcrossAMigration(t *testing.T) {
 		{"the copy is stale", "lww", "scan", scan("8/0", "C:1", "x 1 C:1"), Fail, "had already replaced"},
 		{"a later write is beyond the vector", "lww", "scan", scan("8/0", "C:1", "x 2 C:1", "y 3 B:1"), Fail, "not in its version vector"},
 		{"the node of the write was lost", "lww", "scan", scan("8/0", "C:1") + lose("n1"), Pass, ""},
+		{"a majority held the write", "lww", "scan", replicated + lose("n1"), Fail, "does not show 2"},
+		{"that majority was lost", "lww", "scan", replicated + lose(`n1","n3`), Pass, ""},
 		{"another node was lost", "lww", "scan", scan("8/0", "C:1") + lose("n3"), Fail, "does not show 2"},
 	})
 }

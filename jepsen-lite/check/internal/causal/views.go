@@ -118,11 +118,13 @@ func (c *cuts) checkScan(op *history.Op, keys []string, seen vector) (*verdict.V
 }
 
 // addCopied adds the writes of former groups to the vector of a scan, because a migration keeps every acknowledged write.
-// The writes of a node that was removed as dead may be lost, and count as those of closed actors.
+// Writes that only nodes removed as dead may have held count as those of closed actors.
 func (c *cuts) addCopied(v vector, scan *history.Op) {
+	losses := c.o.r.History.Losses
 	for d, w := range c.byDot[scan.Keyspace] {
+		survives := w.OK() && (w.W == "majority" || w.W == "all") && len(losses) == 1 && len(losses[0].Nodes) == 1
 		lost := func(l history.Loss) bool { return l.Seq < scan.End && slices.Contains(l.Nodes, w.ServedBy) }
-		if copied := record.Generation(w.Group) < record.Generation(scan.Group); copied && slices.ContainsFunc(c.o.r.History.Losses, lost) {
+		if copied := record.Generation(w.Group) < record.Generation(scan.Group); copied && !survives && slices.ContainsFunc(losses, lost) {
 			v[closedUpTo]++
 		} else if copied {
 			v[d.actor] = max(v[d.actor], d.n)
