@@ -18,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/reach"
 	"github.com/dialkv/dialkv/internal/sys/netdial"
+	"github.com/dialkv/dialkv/store"
 )
 
 // balancer passes each connection on to the next of its targets.
@@ -217,4 +218,26 @@ func awaitPut(t *testing.T, c *client.Client, text string) {
 		}
 	}
 	t.Fatalf("a put returns %v, want %s", err, text)
+}
+
+func TestErrorNamesTheLeaderThatOnlyTheClientCannotReach(t *testing.T) {
+	linktest.Long(t)
+	t.Parallel()
+	_, seeds := onSockets(t)
+	cfg := client.Config{Seeds: strings.Split(seeds, ",")}
+	for range polls(t) {
+		for i, addr := range cfg.Seeds {
+			blocked.Store(addr, true)
+			_, err := openClient(t, cfg).Keyspace("orders").Put(t.Context(), "k", nil)
+			blocked.Delete(addr)
+			leader := fmt.Sprint("n", i+1)
+			if e := store.AsError(err); e != nil && e.Msg == "the leader "+leader+" cannot be reached at "+addr {
+				if e.Node != leader {
+					t.Errorf("Node is %q in: %v", e.Node, err)
+				}
+				return
+			}
+		}
+	}
+	t.Error("no error named the leader")
 }
