@@ -415,7 +415,13 @@ func runExperiments(t *testing.T, released string) {
 			if now[overall] != experiment.want {
 				t.Errorf("it is %q, want %q", now[overall], experiment.want)
 			}
-			sameVerdicts(t, verdicts(t, released, "check", "replay", report), verdicts(t, kvctl(t), "check", "replay", report))
+			before, now = verdicts(t, released, "check", "replay", report), verdicts(t, kvctl(t), "check", "replay", report)
+			if name == "new" { // no session has two successful calls, so the passes of these checkers were wrong
+				for _, checker := range []string{"causal", "read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"} {
+					before[checker] = ""
+				}
+			}
+			sameVerdicts(t, before, now)
 		})
 	}
 }
