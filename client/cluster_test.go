@@ -392,4 +392,6 @@ func (noFloor) Fit(_ context.Context, _ store.GroupID, proved token.Deps, _ int)
 	return proved, nil
 }
 
+func (noFloor) CheckMark(token.Mark) error { return nil }
+
 func (noFloor) Shorten(deps token.Deps, _ bool) token.Deps { return deps }

@@ -62,6 +62,42 @@ func TestLossIsReportedToASessionOfManyGroups(t *testing.T) {
 	})
 }
 
+// The recovery loses the writes together with the records of the floor that name them.
+func TestRecoveryIsReportedToASessionOfManyGroups(t *testing.T) {
+	linktest.Large(t)
+	linktest.Bubble(t, func(t *testing.T) {
+		s := newSite(t)
+		create(t, s, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Groups: 40})
+		cl := s.client()
+		carts, named := cl.Keyspace("carts"), cl.NewSession()
+		s.must(nil, s.Kill(s.ctx(), "n3")) // nothing settles, so sessions and groups keep their marks
+		time.Sleep(5 * time.Second)
+		kept := putKeys(t, carts, "kept", 100, client.In(named))
+		time.Sleep(time.Second)
+		s.must(nil, errors.Join(s.Restart(s.ctx(), "n3"), s.Kill(s.ctx(), "n1")))
+		time.Sleep(5 * time.Second)
+		putKeys(t, carts, "own", 100)
+		lost := putKeys(t, carts, "lost", 100, client.In(named))
+
+		s.recoverFromN1()
+		time.Sleep(5 * time.Second)
+
+		for key := range lost {
+			if item, err := carts.Get(s.ctx(), key, client.In(named)); !errors.Is(err, store.TokenMismatch) {
+				t.Fatalf("the session reads %s as %+v, %v; want TokenMismatch", key, item, err)
+			}
+		}
+		if _, err := carts.Get(s.ctx(), "own0"); !errors.Is(err, store.TokenMismatch) {
+			t.Fatalf("the default session: %v; want TokenMismatch", err)
+		}
+		for key := range kept { // its successor inherits the marks of these writes
+			if item, err := carts.Get(s.ctx(), key); !item.Found {
+				t.Fatalf("the default session cannot read %s: %v", key, err)
+			}
+		}
+	})
+}
+
 // All sessions share the floor, so a mark also stands for the writes of others.
 func TestLossInTheFloorStopsNoOtherHolderOfAMark(t *testing.T) {
 	linktest.Large(t)

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -60,7 +61,7 @@ func (s *kv) find(ctx context.Context, r request, key string) (p place, err erro
 	if p.session, err = s.tokens.Decode(r.GetToken()); err != nil {
 		return p, err
 	}
-	if err := p.session.Check(p.topology.Cluster, p.topology.Epoch); err != nil {
+	if err := cmp.Or(p.session.Check(p.topology.Cluster, p.topology.Epoch), s.node.Sessions().CheckMark(p.session.Spilled().Mark)); err != nil {
 		return p, err
 	}
 	if p.keyspace, err = s.node.Keyspace(ctx, r.GetKeyspaceId(), r.GetKeyspace()); err != nil {

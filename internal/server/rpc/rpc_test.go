@@ -519,4 +519,6 @@ func (fakeSessions) Fit(_ context.Context, _ store.GroupID, proved token.Deps, _
 	return proved, nil
 }
 
+func (fakeSessions) CheckMark(token.Mark) error { return nil }
+
 func (fakeSessions) Shorten(deps token.Deps, _ bool) token.Deps { return deps }

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,8 @@ type Sessions interface {
 	Sign(group store.GroupID, entry store.Entry, deps token.Entries, session token.Token) []byte
 	// Vouch returns the node's evidence of writes in some groups. It asks no other node.
 	Vouch(groups []store.GroupID) Evidence
+	// CheckMark returns TokenMismatch for a mark from before a recovery of the cluster.
+	CheckMark(mark token.Mark) error
 	// Floor returns the entry of a group that the mark in seen stands for. It waits until a reachable catalog has reached
 	// the mark, and returns SessionUnreachable if ctx ends first. It returns WritesLost if seen has a receipt
 	// from before a loss in the keyspace.
@@ -84,7 +87,7 @@ func (s *kv) serveSession(ctx context.Context, op string, r *kvpb.SessionRequest
 			Msg:  fmt.Sprintf("the request names %d groups in %d bytes; the limits are %d and %d", seen.Len(), len(r.GetEntries()), token.MaxPartGroups, token.MaxPartBytes),
 		}
 	}
-	if err == nil {
+	if err = cmp.Or(err, s.node.Sessions().CheckMark(seen.Mark)); err == nil {
 		serve(ctx, seen)
 	}
 	return at.explain(op, "", err)
@@ -189,7 +192,7 @@ func (s *kv) shorten(at *place, deps store.Deps, onlyUnseen bool) (store.Deps, t
 	if onlyUnseen {
 		d = at.session.Unseen(d)
 	}
-	if d = s.node.Sessions().Shorten(d, !at.session.Spilled().Mark.Empty()); onlyUnseen || !all.Beyond(d).Empty() {
+	if d = s.node.Sessions().Shorten(d, !at.session.Spilled().Mark.Empty()); onlyUnseen || d.Mark != all.Mark || !all.Beyond(d).Empty() {
 		deps = d.Encode()
 	}
 	return deps, d.Entries

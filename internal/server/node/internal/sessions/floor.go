@@ -77,6 +77,9 @@ func (s *Service) isCrowded(d token.Entries) bool {
 // Shorten reduces the dependencies of a response, so that they do not refill a shortened session. It drops settled entries.
 // If the session (marked) or d already has a mark, or if d is still large, it also replaces the entries in the floor by a mark.
 func (s *Service) Shorten(d token.Deps, marked bool) token.Deps {
+	if at := s.cfg.Catalog.Floor().Position(); s.CheckMark(d.Mark) != nil { // a session must not inherit a rejected mark
+		d.Mark = token.Mark{Epoch: at.Epoch, Revision: min(d.Mark.Revision, at.Revision)}
+	}
 	_, settled := s.deps.progress()
 	if d.Entries = d.Entries.Beyond(settled); marked || !d.Mark.Empty() || s.isCrowded(d.Entries) {
 		return s.withMark(d)

@@ -121,6 +121,14 @@ func (s *Service) awaitStable(ctx context.Context, mark token.Mark) error {
 	}
 }
 
+// CheckMark returns TokenMismatch for a mark from before a recovery, which may have lost the records that it stands for.
+func (s *Service) CheckMark(mark token.Mark) error {
+	if mark.Empty() || mark.Epoch >= s.cfg.Catalog.Floor().Position().Epoch {
+		return nil
+	}
+	return &store.Error{Code: store.TokenMismatch, Msg: "the session is from before a recovery of the cluster", Try: "a new session"}
+}
+
 // awaitMark returns a floor that has reached the mark, from this node's catalog or from that of a peer.
 func (s *Service) awaitMark(ctx context.Context, mark token.Mark) (*catalog.Floor, error) {
 	for pause := minProofPause; ; pause = min(2*pause, maxProofPause) {
