@@ -95,6 +95,12 @@ func TestRecoveryIsReportedToASessionOfManyGroups(t *testing.T) {
 				t.Fatalf("the default session cannot read %s: %v", key, err)
 			}
 		}
+		later := cl.NewSession()
+		putKeys(t, carts, "later", 100, client.In(later))
+		s.must(nil, later.Join(named.Token()))
+		if _, err := carts.Get(s.ctx(), "lost0", client.In(later)); !errors.Is(err, store.TokenMismatch) {
+			t.Errorf("a session with marks of both epochs: %v; want TokenMismatch", err)
+		}
 	})
 }
 

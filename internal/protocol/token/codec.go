@@ -1,6 +1,7 @@
 package token
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"iter"
@@ -119,7 +120,9 @@ func (t *Token) Only(group store.GroupID) *Token {
 // Spilled returns only the mark and the receipts.
 func (t *Token) Spilled() Deps {
 	end, _ := t.seen.search(signatureGroup, 0) // it follows the catalog's group
-	return unpack(t.seen[:end].entries(anyGroup))
+	d := unpack(t.seen[:end].entries(anyGroup))
+	d.Mark = cmp.Or(unpack(t.seen[:min(end, 1)].entries(anyGroup)).Mark, d.Mark) // a later epoch must not hide a recovery
+	return d
 }
 
 // Entries returns the entry that a replica of the catalog holds once it has reached the mark.
