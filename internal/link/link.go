@@ -28,6 +28,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -116,7 +117,7 @@ func identityOf(state tls.ConnectionState) Identity {
 		return Identity{}
 	}
 	cert := state.VerifiedChains[0][0]
-	if ofNode(cert) {
+	if certs.OfNode(cert) {
 		return Identity{Node: cert.Subject.CommonName}
 	}
 	return Identity{User: cert.Subject.CommonName}

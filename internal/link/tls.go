@@ -3,7 +3,6 @@ package link
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link/internal/socket"
+	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/sys/oserr"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 )
@@ -36,16 +36,10 @@ func proveName(state tls.ConnectionState, name string) error {
 		return errors.New("a node must show a certificate")
 	}
 	cert := state.VerifiedChains[0][0]
-	if !ofNode(cert) {
+	if !certs.OfNode(cert) {
 		return errors.New("the certificate is that of a client")
 	}
 	return cert.VerifyHostname(name)
-}
-
-// ofNode reports whether a certificate is that of a node: it names the usage for servers. Package tls also
-// accepts a server's certificate that names no usage, but a CA may issue those to users.
-func ofNode(cert *x509.Certificate) bool {
-	return slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 }
 
 // completeTLS returns a copy with the settings that nodes and gRPC need.

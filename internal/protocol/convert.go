@@ -103,7 +103,7 @@ func ToQuery(q store.Query) *kvpb.ReadRequest {
 func SetQuery(m *kvpb.ReadRequest, q *store.Query) {
 	*m = kvpb.ReadRequest{
 		Key:       q.Key,
-		Level:     levelName(q.Level),
+		Level:     LevelName(q.Level),
 		Limit:     uint32(max(q.Limit, 0)),
 		Prefix:    q.Prefix,
 		Siblings:  q.Siblings,
@@ -385,8 +385,8 @@ func ToProof(p store.Proof) *kvpb.Proof {
 		Role:        p.Role,
 		Term:        p.Term,
 		Vector:      p.Vector,
-		Asked:       levelName(p.Asked),
-		Served:      levelName(p.Served),
+		Asked:       LevelName(p.Asked),
+		Served:      LevelName(p.Served),
 		WaitedNs:    int64(p.Waited),
 		WaitedFor:   p.WaitedFor,
 		StalenessNs: int64(p.Staleness),
@@ -419,8 +419,8 @@ func FromProof(p *kvpb.Proof) (store.Proof, error) {
 	}, nil
 }
 
-// levelName returns the name for ParseLevel; "" for the default level.
-func levelName(l store.Level) string {
+// LevelName returns the name for ParseLevel; "" for the default level.
+func LevelName(l store.Level) string {
 	if l == store.LevelDefault {
 		return ""
 	}

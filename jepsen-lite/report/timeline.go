@@ -163,11 +163,8 @@ func describeTimes(op *history.Op) string {
 }
 
 func shorten(s string, most int) string {
-	if len(s) <= most {
-		return s
-	}
-	if r := []rune(s[:min(len(s), 4*most+4)]); len(r) > most {
-		return string(r[:most]) + "…"
+	if cut := fmt.Sprintf("%.*s", most, s); cut != s {
+		return cut + "…"
 	}
 	return s
 }

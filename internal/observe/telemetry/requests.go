@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -166,14 +167,6 @@ func (r *Requests) Keep(there func(keyspace string) bool) {
 	r.keyspaces.Store(&now)
 }
 
-// levelLabel returns the label of a level; "" for none.
-func levelLabel(l store.Level) string {
-	if l == store.LevelDefault {
-		return ""
-	}
-	return l.String()
-}
-
 // Collect puts the counts that are not zero.
 func (r *Requests) Collect(out Scrape) {
 	all := maps.Clone(*r.keyspaces.Load())
@@ -183,7 +176,7 @@ func (r *Requests) Collect(out Scrape) {
 	}
 	for o := range r.latency {
 		for level := range r.latency[o] {
-			r.latency[o][level].collect(out, ops[o], levelLabel(store.Level(level)))
+			r.latency[o][level].collect(out, ops[o], protocol.LevelName(store.Level(level)))
 		}
 	}
 }
@@ -193,7 +186,7 @@ func (t *tally) collect(out Scrape, keyspace string) {
 		for level := range numLevels {
 			for i, outcome := range outcomes {
 				if n := t.ended[o][level][i].Load(); n > 0 {
-					out.Put(requests, float64(n), keyspace, op, levelLabel(store.Level(level)), string(outcome))
+					out.Put(requests, float64(n), keyspace, op, protocol.LevelName(store.Level(level)), string(outcome))
 				}
 			}
 		}

@@ -186,7 +186,7 @@ func Secure(ctx context.Context, raw net.Conn, cfg *tls.Config, name string) (ne
 }
 
 // OfNode reports whether a certificate is that of a node: it names the usage for servers. One that names no
-// usage is that of a client.
+// usage is that of a client: package tls accepts it from a server, but a CA may issue it to users.
 func OfNode(cert *x509.Certificate) bool {
 	return slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 }

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/recent"
@@ -38,15 +39,9 @@ type Store struct {
 	measured measurement
 }
 
-// hashOf returns the name of a script.
-func hashOf(source []byte) string {
-	sum := sha1.Sum(source)
-	return hex.EncodeToString(sum[:])
-}
-
 // Add keeps a copy of a script at this node.
 func (s *Store) Add(source []byte) {
-	sha := hashOf(source)
+	sha := script.Hash(source)
 	if _, ok := s.local(sha); ok {
 		return
 	}

@@ -103,7 +103,7 @@ func redisSHA1(l *lua.State) int {
 	if lua.IsText(l.Arg(1)) {
 		text = []byte(l.StringArg(1))
 	}
-	hash := hashOf(text)
+	hash := Hash(text)
 	l.Charge(len(hash))
 	return l.Push(hash)
 }

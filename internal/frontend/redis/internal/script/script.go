@@ -39,7 +39,8 @@ type Script struct {
 	size    int
 }
 
-func hashOf(source []byte) string {
+// Hash returns the name of a script.
+func Hash(source []byte) string {
 	sum := sha1.Sum(source)
 	return hex.EncodeToString(sum[:])
 }
@@ -56,7 +57,7 @@ func compile(source []byte) (*Script, error) {
 		return nil, err
 	}
 	size := compiledByte*len(source) + compiledFunction*(1+program.Functions)
-	return &Script{SHA: hashOf(source), program: program, size: size}, nil
+	return &Script{SHA: Hash(source), program: program, size: size}, nil
 }
 
 // Cache holds compiled scripts by their hashes. When it is full, it forgets the least recently used ones.
@@ -78,7 +79,7 @@ type cached struct {
 // Load returns the script with this source, and compiles it if necessary. It returns an Error if the
 // source is not valid.
 func (c *Cache) Load(source []byte) (*Script, error) {
-	if s := c.Find(hashOf(source)); s != nil {
+	if s := c.Find(Hash(source)); s != nil {
 		return s, nil
 	}
 	c.compiling.Lock()
