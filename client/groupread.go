@@ -208,6 +208,8 @@ func (s *Session) flightKey(group store.GroupID, q store.Query, tok []byte) flig
 	k := flightKey{group: group, key: q.Key, level: q.Level, bound: q.Bound, bytes: q.PageBytes, cluster: s.tok.Cluster, epoch: s.tok.Epoch}
 	if q.Level == store.Bounded {
 		k.token = string(tok)
+	} else if mutant.M30 {
+		k.bytes = 0 // a lone get has a higher limit than the one that would join it
 	}
 	return k
 }
