@@ -447,6 +447,8 @@ func TestNothingRunsAfterClose(t *testing.T) {
 
 type unsigned struct{ rpc.Sessions }
 
+func (unsigned) CheckMark(token.Mark) error { return nil }
+
 func (unsigned) Sign(store.GroupID, store.Entry, token.Entries, token.Token) []byte { return nil }
 
 func TestLargeCallsUseTheFirstConnectionIfThereIsNoSecond(t *testing.T) {

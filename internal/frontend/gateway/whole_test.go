@@ -237,4 +237,6 @@ func TestWatchThatCannotEnterSaysSo(t *testing.T) {
 
 type unsigned struct{ rpc.Sessions }
 
+func (unsigned) CheckMark(token.Mark) error { return nil }
+
 func (unsigned) Sign(store.GroupID, store.Entry, token.Entries, token.Token) []byte { return nil }
