@@ -418,7 +418,9 @@ func runExperiments(t *testing.T, released string) {
 			before, now = verdicts(t, released, "check", "replay", report), verdicts(t, kvctl(t), "check", "replay", report)
 			if name == "new" { // no session has two successful calls, so the passes of these checkers were wrong
 				for _, checker := range []string{"causal", "read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"} {
-					before[checker] = ""
+					if before[checker] == "pass" {
+						before[checker] = ""
+					}
 				}
 			}
 			sameVerdicts(t, before, now)
