@@ -63,9 +63,15 @@ func TestUsersReachOnlyWhatTheyMay(t *testing.T) {
 		t.Run(as, func(t *testing.T) { c.tryAs(t, alice, lease.ID()) })
 	}
 
+	// Without a revision, a watch at a lagging follower would also return earlier writes.
+	fromNow := func(t *testing.T) store.WatchQuery {
+		last, err := everything.Keyspace("orders").Put(ctx, "us/now", nil)
+		must(t, err)
+		return store.WatchQuery{Prefix: "eu/", From: last.Revision + 1}
+	}
 	t.Run("a change applies to open connections", func(t *testing.T) {
 		orders := direct.Keyspace("orders")
-		watch, err := orders.Watch(ctx, store.WatchQuery{Prefix: "eu/"})
+		watch, err := orders.Watch(ctx, fromNow(t))
 		must(t, err)
 		defer watch.Close()
 		c.grant(root, "alice", "orders", "eu/", "write")
@@ -85,7 +91,7 @@ func TestUsersReachOnlyWhatTheyMay(t *testing.T) {
 	})
 	t.Run("the write session of another client", func(t *testing.T) { c.tryOthersSessions(t, root) })
 	t.Run("a revoked token", func(t *testing.T) {
-		forwarded, err := c.client(client.Config{Certs: onlyCA, Token: token.GetSecret(), At: "n1"}).Keyspace("orders").Watch(ctx, store.WatchQuery{Prefix: "eu/"})
+		forwarded, err := c.client(client.Config{Certs: onlyCA, Token: token.GetSecret(), At: "n1"}).Keyspace("orders").Watch(ctx, fromNow(t))
 		must(t, err)
 		defer forwarded.Close()
 		_, err = root.RevokeToken(ctx, &kvpb.RevokeTokenRequest{User: "alice", Id: token.GetId()})
