@@ -118,7 +118,7 @@ func (c *cuts) checkScan(op *history.Op, keys []string, seen vector) (*verdict.V
 }
 
 // addCopied adds the writes of former groups to the vector of a scan, because a migration keeps every acknowledged write.
-// Writes that only nodes removed as dead may have held count as those of closed actors.
+// A write may be lost if only dead nodes held it. It then counts as a write of a closed actor.
 func (c *cuts) addCopied(v vector, scan *history.Op) {
 	losses := c.o.r.History.Losses
 	for d, w := range c.byDot[scan.Keyspace] {
