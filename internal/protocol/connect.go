@@ -55,7 +55,11 @@ func connectForCall(ctx context.Context, method string, req, reply any, cc *grpc
 
 func connectForStream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	_ = Connect(ctx, cc) // opening reports the failure, as a status
-	return open(ctx, desc, cc, method, opts...)
+	stream, err := open(ctx, desc, cc, method, opts...)
+	if err == nil && desc.ClientStreams && desc.ServerStreams {
+		stream.Context() // disables transparent retries: they dial under a mutex that SendMsg needs, which hangs synctest
+	}
+	return stream, err
 }
 
 // onDemandName is the name of onDemand in gRPC's registry.

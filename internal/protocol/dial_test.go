@@ -3,11 +3,13 @@ package protocol_test
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -19,6 +21,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
 // lateServer is a server that cannot be reached until up is set.
@@ -122,6 +125,38 @@ func TestNobodyIsDialledWithoutACall(t *testing.T) {
 		s.up.Store(true)
 		if err := s.call(t.Context()); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// A retry would wait for its dial while it holds a mutex that Send needs, which stops virtual time for good.
+func TestBidirectionalStreamEndsWithItsConnection(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		var dials atomic.Int64
+		cc, err := protocol.Dial("n1", func(ctx context.Context, _ string) (net.Conn, error) {
+			if dials.Add(1) > 1 {
+				return nil, staySilent(ctx)
+			}
+			return near, nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cc.Close()
+		go func() { _, _ = io.Copy(io.Discard, far) }()
+		go func() { _, _ = far.Write([]byte{0, 0, 0, 4, 0, 0, 0, 0, 0}) }() // an empty HTTP/2 SETTINGS frame
+		stream, err := kvpb.NewKVClient(cc).Many(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait() // for the request to connect, which gRPC handles in the background
+		// GOAWAY with the last stream 0 says that nothing was processed, which allows a transparent retry.
+		if _, err := far.Write([]byte{0, 0, 8, 7, 16: 0}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := stream.Recv(); status.Code(err) != codes.Unavailable || dials.Load() != 1 {
+			t.Errorf("after %d dials: %v", dials.Load(), err)
 		}
 	})
 }
