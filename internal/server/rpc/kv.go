@@ -235,7 +235,8 @@ func (s *kv) Topology(ctx context.Context, r *kvpb.TopologyRequest) (*kvpb.Topol
 		return nil, &store.Error{Code: store.Unavailable, Node: topology.Node, Msg: "this node belongs to no cluster yet"}
 	}
 	if _, ok := topology.KeyspaceByID(asked.ID); asked.ID != 0 && !ok {
-		topology.Keyspaces = append(without(topology.Keyspaces, asked.Name), asked)
+		others := slices.DeleteFunc(slices.Clone(topology.Keyspaces), func(k shard.Keyspace) bool { return k.Name == asked.Name })
+		topology.Keyspaces = append(others, asked) // replaces the keyspace that had the name before
 	}
 	response := protocol.ToTopologyUpdate(topology, r.GetKnown())
 	response.Error = (&place{topology: topology}).explain("topology", r.GetKeyspace(), err)
@@ -266,11 +267,6 @@ func (s *kv) impairedGroups(t shard.Topology) (notServing, noMajority []*kvpb.Gr
 func serves(r Replica) bool {
 	_, ok := r.Holding(nil)
 	return ok
-}
-
-// without removes the keyspace that had the name before.
-func without(keyspaces []shard.Keyspace, name string) []shard.Keyspace {
-	return slices.DeleteFunc(slices.Clone(keyspaces), func(k shard.Keyspace) bool { return k.Name == name })
 }
 
 // fit returns the answer to a read or a write in the form that encode gives it: asResponse for a
