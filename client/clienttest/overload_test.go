@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
@@ -172,6 +173,7 @@ type loaded struct {
 	nodes   *localcluster.Memory
 	loaders []*client.Keyspace
 	locks   []*client.Lock
+	keys    []string
 	value   []byte
 
 	calls               sync.WaitGroup
@@ -179,6 +181,16 @@ type loaded struct {
 }
 
 const loadKeys = 24
+
+// evenKeys returns keys that take turns among the groups. Otherwise one leader would get more than its share of the load.
+func evenKeys(groups uint32) (keys []string) {
+	for i := 0; len(keys) < loadKeys; i++ {
+		if key := strconv.Itoa(i); (shard.Keyspace{Groups: groups}).Shard(key) == uint32(len(keys))%max(groups, 1) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
 
 func startLoaded(t *testing.T, c loadCase, timeout time.Duration) *loaded {
 	must := func(err error) {
@@ -193,7 +205,7 @@ func startLoaded(t *testing.T, c loadCase, timeout time.Duration) *loaded {
 	})
 	must(err)
 	t.Cleanup(func() { must(nodes.Close()) })
-	l, rules := &loaded{loadCase: c, t: t, nodes: nodes, value: make([]byte, c.size)}, new(link.Rules)
+	l, rules := &loaded{loadCase: c, t: t, nodes: nodes, keys: evenKeys(c.groups), value: make([]byte, c.size)}, new(link.Rules)
 	other, err := nodes.Client(ctx, "")
 	must(err)
 	t.Cleanup(func() { must(other.Close()) })
@@ -205,8 +217,8 @@ func startLoaded(t *testing.T, c loadCase, timeout time.Duration) *loaded {
 		_, err = other.CreateKeyspace(ctx, client.KeyspaceConfig{Name: locks, Mode: store.CP})
 		must(err)
 	}
-	for i := range loadKeys {
-		_, err := busy.Put(ctx, strconv.Itoa(i), l.value)
+	for _, key := range l.keys {
+		_, err := busy.Put(ctx, key, l.value)
 		must(err)
 	}
 	time.Sleep(10 * time.Second) // until the leaders are balanced
@@ -224,7 +236,7 @@ func startLoaded(t *testing.T, c loadCase, timeout time.Duration) *loaded {
 		must(err)
 		t.Cleanup(func() { must(loader.Close()) })
 		holders, l.loaders = append(holders, loader), append(l.loaders, loader.Keyspace("busy"))
-		must(l.do(loader.Keyspace("busy"), "0"))
+		must(l.do(loader.Keyspace("busy"), l.keys[0]))
 	}
 	for i, holder := range holders[:2] {
 		lock, err := holder.Keyspace(locks).Lock(ctx, fmt.Sprint("lock", i), 5*time.Second)
@@ -287,7 +299,7 @@ func (l *loaded) offer(factor float64, d time.Duration) *outcomes {
 	o, random := &outcomes{failed: map[store.Code]int{}}, rand.New(rand.NewPCG(1, 1))
 	for began := time.Now(); time.Since(began) < d; time.Sleep(10 * time.Millisecond) {
 		for ; o.calls < int(time.Since(began).Seconds()*factor*float64(l.capacity)); o.calls++ {
-			ks, key := l.loaders[random.IntN(len(l.loaders))], strconv.Itoa(o.calls%loadKeys)
+			ks, key := l.loaders[random.IntN(len(l.loaders))], l.keys[o.calls%loadKeys]
 			l.calls.Go(func() {
 				began := time.Now()
 				err := l.do(ks, key)
