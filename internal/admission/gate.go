@@ -27,8 +27,9 @@ const (
 
 	// horizon is both the time over which the rate is measured, and the most work that may be in progress.
 	horizon = time.Second
-	// callBytes is what a call costs in addition to its data.
-	callBytes = 96
+	// callBytes is what a call costs in addition to its data. All writes that a client may have in progress
+	// must fit into leastBytes if they are tiny: on a slow disk, fewer of them would finish no sooner.
+	callBytes = 64
 	// leastBytes may always be in progress. The slowest supported link needs half a second for them.
 	leastBytes = 16 << 10
 	// trustedBytes may be in progress while nothing shows that calls are slow. The rate of a gate with little to do
