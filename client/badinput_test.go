@@ -203,6 +203,25 @@ func TestSeedsThatSpeakSomethingElseAreUnavailable(t *testing.T) {
 	}
 }
 
+// The deadline may fall into any phase of the last attempt.
+func TestLastAttemptDoesNotHideWhyASeedFails(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c, err := client.Open(t.Context(), client.Config{Seeds: []string{"web:80"}, Dial: func(context.Context, string, string) (net.Conn, error) {
+			near, far := net.Pipe()
+			time.AfterFunc(30*time.Millisecond, func() { _ = far.Close() })
+			return near, nil
+		}})
+		must(t, err)
+		defer c.Close()
+		for timeout := 200 * time.Millisecond; timeout < 500*time.Millisecond; timeout += time.Millisecond {
+			_, err := c.Keyspace("ks").Get(t.Context(), "k", client.WithTimeout(timeout))
+			if wantCode(t, err, store.Unavailable); !strings.Contains(err.Error(), "did not respond like a dialkv node") {
+				t.Fatalf("with a timeout of %v: %v", timeout, err)
+			}
+		}
+	})
+}
+
 // One seed that answers is enough, whatever the others are.
 func TestOneGoodSeedIsEnough(t *testing.T) {
 	world(t, store.CP, func(t *testing.T, w *cluster) {

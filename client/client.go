@@ -358,7 +358,7 @@ func (c *Client) lookUp(ctx context.Context, name string) (shard.Keyspace, error
 
 // contact fetches the topology for a call that cannot go on without it. While no node answers,
 // it tries again until ctx ends.
-func (c *Client) contact(ctx context.Context, keyspace string) error {
+func (c *Client) contact(ctx context.Context, keyspace string) (reason error) {
 	for wait := time.Duration(0); ; {
 		began := time.Now()
 		err := c.discovery.Fetch(ctx, keyspace)
@@ -368,9 +368,12 @@ func (c *Client) contact(ctx context.Context, keyspace string) error {
 		if err == nil || store.AsError(err).Code != store.Unavailable || errors.As(err, new(route.OtherClusterError)) {
 			return c.forCaller(ctx, err)
 		}
+		if reason == nil || health.VerdictOf(ctx.Err(), began) != health.TimedOutEarly { // else the fetch had no chance
+			reason = err
+		}
 		wait = backoff(wait)
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= wait || c.pause(ctx, wait) != nil {
-			return timedOut(c.forCaller(ctx, err))
+			return timedOut(c.forCaller(ctx, reason))
 		}
 	}
 }
