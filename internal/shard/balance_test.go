@@ -19,7 +19,7 @@ func complete(t rapid.TB, top Topology, r Relocation) {
 		t.Fatalf("a replica of a group on %v moves from %s to %s (%s)", before, r.From, r.To, to.State)
 	}
 	step := Relocation{Keyspace: k, Shard: r.Shard, From: r.From, To: r.To}.Step()
-	k.Placement[r.Shard], k.Moves[r.Shard] = without(step.Members, step.Move.Leaving), Move{Changes: step.Move.Changes + 1}
+	k.Placement[r.Shard], k.Moves[r.Shard] = Without(step.Members, step.Move.Leaving), Move{Changes: step.Move.Changes + 1}
 	// The loss of any number of zones must not cost more members than before.
 	was, now := zonesOf(top, before), zonesOf(top, k.Members(r.Shard))
 	for i, more := 0, 0; i < min(len(was), len(now)); i++ {

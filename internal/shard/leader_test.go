@@ -79,7 +79,7 @@ func TestEveryGroupGetsAMemberInTheLeaderZone(t *testing.T) {
 		check("after balancing", k.Placement...)
 		k.Replicas = 1
 		for _, step := range Repair(top, everybody) {
-			check("with fewer replicas", without(step.Members, step.Move.Leaving))
+			check("with fewer replicas", Without(step.Members, step.Move.Leaving))
 		}
 	})
 }

@@ -60,12 +60,12 @@ func (k Keyspace) Move(shard uint32) Move {
 
 // Target returns the members that the shard will have after the change.
 func (k Keyspace) Target(shard uint32) []string {
-	return without(k.Members(shard), k.Move(shard).Leaving)
+	return Without(k.Members(shard), k.Move(shard).Leaving)
 }
 
 // Serving returns the members that are not joining.
 func (k Keyspace) Serving(shard uint32) []string {
-	return without(k.Members(shard), k.Move(shard).Joining)
+	return Without(k.Members(shard), k.Move(shard).Joining)
 }
 
 // Listed returns the members that clients are told of. While an ap group replaces a member, both the old
@@ -73,13 +73,14 @@ func (k Keyspace) Serving(shard uint32) []string {
 // does not seem to have another number of replicas.
 func (k Keyspace) Listed(shard uint32) []string {
 	serving := k.Serving(shard)
-	if staying := without(serving, k.Move(shard).Leaving); k.Mode == store.AP && len(staying) >= k.Replicas {
+	if staying := Without(serving, k.Move(shard).Leaving); k.Mode == store.AP && len(staying) >= k.Replicas {
 		return staying
 	}
 	return serving
 }
 
-func without(list, out []string) []string {
+// Without returns a copy of a list of nodes that lacks those in out.
+func Without(list, out []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.Contains(out, name) })
 }
 
@@ -92,7 +93,7 @@ type Step struct {
 }
 
 // Newcomers returns the joining members that will stay.
-func (m Move) Newcomers() []string { return without(m.Joining, m.Leaving) }
+func (m Move) Newcomers() []string { return Without(m.Joining, m.Leaving) }
 
 // Repair plans the next change of each group that does not have its intended members. Members on
 // leaving nodes are replaced, and groups with too few members get one. A group changes one member
@@ -143,21 +144,21 @@ func (p *planner) next(k Keyspace, s uint32) (Step, bool) {
 		leaving = p.withDead(step.Members, leaving)
 	}
 	leaving = p.recall(k, step.Members, joining, leaving)
-	target := without(step.Members, leaving)
+	target := Without(step.Members, leaving)
 	if step.Move.Settled() && len(leaving) == 0 && len(target) > k.Replicas && k.Replicas > 0 {
 		if name, ok := p.spare(k, target); ok {
 			leaving = append(leaving, name)
 		}
 	}
 	stranded := !slices.ContainsFunc(target, p.stays)
-	if len(without(joining, leaving)) == 0 && (len(target) < k.Replicas || stranded) {
+	if len(Without(joining, leaving)) == 0 && (len(target) < k.Replicas || stranded) {
 		if name, ok := p.choose(k, s, step.Members, target); ok {
 			step.Members, joining = append(step.Members, name), append(joining, name)
 		} else if len(p.outsiders(step.Members)) > 0 {
 			leaving = p.keepServing(joining, leaving) // until one of them has room
 		}
 	}
-	if !slices.ContainsFunc(without(step.Members, leaving), p.stays) && !mutant.RemoveLastCopy {
+	if !slices.ContainsFunc(Without(step.Members, leaving), p.stays) && !mutant.RemoveLastCopy {
 		leaving = p.keepServing(joining, leaving)
 	}
 	if slices.Equal(step.Members, k.Members(s)) && slices.Equal(joining, k.Move(s).Joining) && slices.Equal(leaving, k.Move(s).Leaving) {
@@ -170,7 +171,7 @@ func (p *planner) next(k Keyspace, s uint32) (Step, bool) {
 // withDead returns the leaving members of a cp group together with the dead ones. While these have votes, the
 // group may lack the majority to let a living member go. Its leader removes them first, one at a time.
 func (p *planner) withDead(members, leaving []string) []string {
-	for _, name := range without(members, leaving) {
+	for _, name := range Without(members, leaving) {
 		if p.state(name) >= Dead {
 			leaving = append(leaving, name)
 		}
@@ -201,11 +202,11 @@ func (p *planner) bury(step Step) Step {
 		return step
 	}
 	out := step.Members[i : i+1]
-	if len(without(without(step.Members, step.Move.Joining), out)) == 0 {
+	if len(Without(Without(step.Members, step.Move.Joining), out)) == 0 {
 		return step
 	}
-	step.Move.Joining, step.Move.Leaving = without(step.Move.Joining, out), without(step.Move.Leaving, out)
-	step.Members = without(step.Members, out)
+	step.Move.Joining, step.Move.Leaving = Without(step.Move.Joining, out), Without(step.Move.Leaving, out)
+	step.Members = Without(step.Members, out)
 	return step
 }
 

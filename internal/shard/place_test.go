@@ -91,7 +91,7 @@ func TestPlacePutsAGroupInAllZones(t *testing.T) {
 // keep returns the placement with only these nodes.
 func keep(placement [][]string, nodes ...string) (kept [][]string) {
 	for _, members := range placement {
-		kept = append(kept, without(members, without(members, nodes)))
+		kept = append(kept, Without(members, Without(members, nodes)))
 	}
 	return kept
 }

@@ -97,7 +97,7 @@ func BalanceShortages(t Topology) []Shortage {
 // relocation returns the change that is in progress after the step.
 func (s Step) relocation() Relocation {
 	r := Relocation{Keyspace: s.Keyspace, Shard: s.Shard}
-	if leaving := without(s.Move.Leaving, s.Move.Joining); len(leaving) > 0 {
+	if leaving := Without(s.Move.Leaving, s.Move.Joining); len(leaving) > 0 {
 		r.From = leaving[0]
 	}
 	if newcomers := s.Move.Newcomers(); len(newcomers) > 0 {

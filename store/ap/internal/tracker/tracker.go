@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -49,10 +50,11 @@ type Placed struct {
 // NewPlaced returns the placement as the node sees it. A joining node is never complete.
 func NewPlaced(p Placement, node string, complete bool) *Placed {
 	p = Sorted(p)
-	own, counted := []string{node}, without(p.Members, p.Joining)
+	own, counted := []string{node}, shard.Without(p.Members, p.Joining)
 	return &Placed{
 		Placement: p, node: node, Complete: complete && !slices.Contains(p.Joining, node), Replaced: make(chan struct{}),
-		Peers: without(p.Members, own), Counted: counted, Others: without(counted, own), Heirs: without(without(p.Members, p.Leaving), own),
+		Peers: shard.Without(p.Members, own), Counted: counted, Others: shard.Without(counted, own),
+		Heirs: shard.Without(shard.Without(p.Members, p.Leaving), own),
 	}
 }
 
@@ -70,12 +72,8 @@ func (p *Placed) Serves() bool { return p.Complete && p.IsMember() }
 // TakesWrites reports whether this replica may accept writes. A leaving replica accepts them until all
 // joining members have caught up, because in a group of one no other member could.
 func (p *Placed) TakesWrites() bool {
-	leaves := slices.Contains(p.Leaving, p.node) && len(p.Heirs) > 0 && len(without(p.Joining, p.Leaving)) == 0
+	leaves := slices.Contains(p.Leaving, p.node) && len(p.Heirs) > 0 && len(shard.Without(p.Joining, p.Leaving)) == 0
 	return p.Serves() && (mutant.M39 || !leaves)
-}
-
-func without(list, out []string) []string {
-	return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.Contains(out, name) })
 }
 
 // ErrStranger ends the stream of a node that is no longer a member.

@@ -109,7 +109,7 @@ func (c *Catalog) Filled(ctx context.Context, k shard.Keyspace, s uint32, holder
 		if now.ID != k.ID {
 			return false, noSuch(k.Name)
 		}
-		lagging := slices.DeleteFunc(slices.Clone(now.Serving(s)), func(name string) bool { return slices.Contains(holders, name) })
+		lagging := shard.Without(now.Serving(s), holders)
 		if len(lagging) == len(now.Serving(s)) {
 			return false, &store.Error{Code: store.Conflict, Keyspace: k.Name, Msg: "the members that got the data have left the group"}
 		}

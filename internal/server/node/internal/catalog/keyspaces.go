@@ -330,19 +330,16 @@ func (c *Catalog) Entered(ctx context.Context, k shard.Keyspace, s uint32, node 
 		if mutant.DropSourceEarly {
 			return k.Target(s), shard.Move{Changes: m.Changes + 1}
 		}
-		return k.Members(s), shard.Move{Joining: without(m.Joining, node), Leaving: m.Leaving, Changes: m.Changes + 1}
+		return k.Members(s), shard.Move{Joining: shard.Without(m.Joining, []string{node}), Leaving: m.Leaving, Changes: m.Changes + 1}
 	})
 }
 
 // Left records that a leaving member of an ap group is gone.
 func (c *Catalog) Left(ctx context.Context, k shard.Keyspace, s uint32, node string) error {
 	return c.changeGroup(ctx, k, s, func(m shard.Move) ([]string, shard.Move) {
-		return without(k.Members(s), node), shard.Move{Joining: without(m.Joining, node), Leaving: without(m.Leaving, node), Changes: m.Changes + 1}
+		gone := []string{node}
+		return shard.Without(k.Members(s), gone), shard.Move{Joining: shard.Without(m.Joining, gone), Leaving: shard.Without(m.Leaving, gone), Changes: m.Changes + 1}
 	})
-}
-
-func without(list []string, name string) []string {
-	return slices.DeleteFunc(slices.Clone(list), func(n string) bool { return n == name })
 }
 
 // changeGroup changes the record of one group, if that is still as in k. Other groups of the
