@@ -79,7 +79,7 @@ func (k Keyspace) Listed(shard uint32) []string {
 	return serving
 }
 
-// Without returns a copy of a list of nodes that lacks those in out.
+// Without returns a copy of a list of names that lacks those in out.
 func Without(list, out []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.Contains(out, name) })
 }

@@ -3,6 +3,7 @@ package scenario
 import (
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
@@ -75,7 +76,7 @@ func (r *Recording) Unjudged() (Unjudged, error) {
 func (o Options) checkOptions(h *history.History) check.Options {
 	claims := o.claims()
 	if len(h.Losses) > 0 && slices.ContainsFunc(h.Ops, func(op history.Op) bool { return op.Mode == "ap" }) {
-		claims = without(claims, []string{"staleness"}) // the majority that held a write may be gone
+		claims = shard.Without(claims, []string{"staleness"}) // the majority that held a write may be gone
 	}
 	if len(h.Networks) > 0 {
 		claims = append(claims, "liveness")
@@ -93,13 +94,13 @@ func (o Options) claims() []string {
 		if load.Setting != nil {
 			own = checkersOf(*load.Setting)
 		}
-		claims = append(claims, without(own, claims)...)
+		claims = append(claims, shard.Without(own, claims)...)
 	}
 	if o.Groups > 1 || o.migrates() {
-		claims = without(claims, []string{"sequential"}) // it is promised only for one group
+		claims = shard.Without(claims, []string{"sequential"}) // it is promised only for one group
 	}
 	if o.Replicas == 1 {
-		claims = without(claims, []string{"convergence"}) // unless there is a mirror to compare
+		claims = shard.Without(claims, []string{"convergence"}) // unless there is a mirror to compare
 	}
 	if o.Load.Watches > 0 && !slices.Contains(claims, "watch") {
 		claims = append(claims, "watch")
@@ -115,13 +116,9 @@ func (o Options) claims() []string {
 		claims = append(claims, "rights")
 	}
 	if slices.ContainsFunc(o.keyspaces(""), isAP) && o.losesUnsynced() {
-		return without(claims, append(check.OfDisks(), "staleness", "counter", "set", "map"))
+		return shard.Without(claims, append(check.OfDisks(), "staleness", "counter", "set", "map"))
 	}
 	return claims
-}
-
-func without(claims, some []string) []string {
-	return slices.DeleteFunc(claims, func(name string) bool { return slices.Contains(some, name) })
 }
 
 // losesUnsynced reports whether the run may lose acknowledged ap writes that were not synced to a disk.
