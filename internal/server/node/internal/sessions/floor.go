@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -281,7 +282,8 @@ func (s *Service) tidy(ctx context.Context) error {
 			case <-ctx.Done():
 			}
 		}
-		if sleep.For(ctx, tidyPeriod) != nil {
+		// A new floor wakes all nodes at once. Without jitter, dozens of them would spill the same entries.
+		if sleep.For(ctx, tidyPeriod) != nil || s.isLarge() && sleep.For(ctx, rand.N(tidyPeriod)) != nil {
 			return nil
 		}
 		if _, leads := s.cfg.Replicas.Leader(store.CatalogGroup); leads && s.cfg.Catalog.Floor().RecordsAfter(s.settling.Load()) >= mergeRecords {
