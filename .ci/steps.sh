@@ -33,7 +33,7 @@ compiler_gc=400
 build() { GOGC=$compiler_gc go build ./...; }
 
 # The race detector checks the first tier of these packages on every push, and the rest in .ci/soak.
-race_packages=(./store/... ./client/... ./membership ./internal/server/{node/internal/...,rpc} ./internal/feed ./internal/protocol/multiplex ./internal/security/auth)
+race_packages=(./store/... ./client/... ./membership ./internal/server/{node/internal/...,rpc} ./internal/feed ./internal/protocol/multiplex ./internal/security/auth ./internal/sys/netdial)
 
 # step NAME COMMAND… runs a command, and records its result and its time.
 step() {

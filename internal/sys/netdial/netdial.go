@@ -100,7 +100,8 @@ func (d *Dialer) LookUp(ctx context.Context, address string) ([]string, error) {
 
 // First returns the first result that dial gets from any target, or else all distinct errors. It starts the next
 // dial after a failure or a head start. dial must return when its context ends.
-func First[T, C any](ctx context.Context, headStart time.Duration, targets []T, dial func(context.Context, T) (C, error)) (other C, _ error) {
+func First[T, C any](ctx context.Context, headStart time.Duration, targets []T, dial func(context.Context, T) (C, error)) (C, error) {
+	var other C // not a named result: rest may still set it when First returns
 	if len(targets) == 0 {
 		return other, net.InvalidAddrError("there is no address")
 	}
