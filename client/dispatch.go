@@ -356,16 +356,14 @@ func (d *direct) watch(life, ctx context.Context, ks shard.Keyspace, r *kvpb.Wat
 	return stream, node, err
 }
 
-// openStream calls open with the members of a group until that succeeds, and returns the last of them. The
-// node last comes after the others.
+// openStream calls open with the members of a group until that succeeds, and returns the last of them. It
+// starts after the node last, so that reconnects reach every member even if each gets only one attempt.
 func (c *Client) openStream(ctx context.Context, ks shard.Keyspace, n uint32, last string, open func(context.Context, *transport.Conn) (transport.Reach, error)) (string, error) {
 	k := &call{operation: operation{c: c, op: "watch", keyspace: c.router.Current(ks), group: store.GroupID{Keyspace: ks.ID, Shard: n}}}
 	k.prefersLeader = route.LeaderPreferred(ctx)
 	k.pick = func(route []string) []string {
-		if i := slices.Index(route, last); i >= 0 {
-			route = append(slices.Delete(route, i, i+1), last)
-		}
-		return route
+		next := slices.Index(route, last) + 1
+		return slices.Concat(route[next:], route[:next])
 	}
 	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
 		limit := deadline.With(ctx, k.Wait.Until)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,6 +28,33 @@ func TestWatchOfAPGoesOnBehindTheEntryOfWhatItHasSeen(t *testing.T) {
 			if from := revision(3 + 2*uint64(i)); string(since) != string(from) || f.opened[i][2:] != "@0" {
 				t.Errorf("watch %d, %s, went on behind %v, want %v", i, f.opened[i], since, from)
 			}
+		}
+	})
+}
+
+// A reconnect gets a single attempt if the watches of many groups have used up the retry budget.
+func TestWatchFindsTheOnlyReplicaThatCanContinueIt(t *testing.T) {
+	world(t, store.AP, func(t *testing.T, w *cluster) {
+		f := w.feed()
+		var holder atomic.Pointer[string]
+		w.each(func(n *node) {
+			f.ends(n, 1, func(context.Context) error { return store.Unavailable })
+			open := n.watch
+			n.watch = func(ctx context.Context, q store.WatchQuery) (store.Changes, error) {
+				if only := holder.Load(); only != nil && *only != n.name {
+					return nil, &store.Error{Code: store.SessionUnreachable}
+				}
+				return open(ctx, q)
+			}
+		})
+		watch, err := w.open(func(c *client.Config) { c.Attempts = 1 }).Keyspace("ks").Watch(t.Context(), everything)
+		must(t, err)
+		defer watch.Close()
+		for _, name := range []string{"n1", "n1", "n2", "n2", "n3", "n3", "n1", "n3", "n2", "n1"} { // every pair
+			holder.Store(&name)
+			last, _ := f.state()
+			f.write(2)
+			wants(t, watch, last+1, last+2)
 		}
 	})
 }
