@@ -141,7 +141,7 @@ func (p *phase) run(ctx context.Context) error {
 	var permanent []fault
 	var crash []string
 	for _, f := range append(p.begin(true), p.faults...) {
-		if crash = append(crash, without(f.crash, crash)...); f.permanent {
+		if crash = append(crash, shard.Without(f.crash, crash)...); f.permanent {
 			permanent = append(permanent, f)
 		}
 	}
@@ -187,7 +187,7 @@ func (p *phase) grace(faults []fault) time.Duration {
 // startLoad sets the distances, and starts the applications and the observers.
 func (p *phase) startLoad(ctx context.Context) error {
 	for i, name := range regions {
-		a := &application{load: p.load, region: name, nodes: without(p.plan.within(i), regions)}
+		a := &application{load: p.load, region: name, nodes: shard.Without(p.plan.within(i), regions)}
 		var err error
 		if a.config, err = p.cluster.OutsideUnder(&a.links); err != nil {
 			return err
@@ -247,20 +247,20 @@ func (p *phase) change(ctx context.Context, began time.Time, faults []fault, cra
 		Keyspaces: []history.Placement{placementOf(p.CP), placementOf(p.AP)}, Virtual: p.virtual,
 	}
 	for _, f := range faults {
-		n.Cut, n.Down = append(n.Cut, f.cut...), append(n.Down, without(f.down, n.Down)...)
+		n.Cut, n.Down = append(n.Cut, f.cut...), append(n.Down, shard.Without(f.down, n.Down)...)
 		if f.rule.MTU > 0 {
 			n.Stalling = append(n.Stalling, f.links...)
 		}
 	}
 	p.announce(faults, p.faults, history.Begin)
-	for _, node := range without(slices.Concat(n.Down, without(crash, n.Down)), p.down) {
+	for _, node := range shard.Without(slices.Concat(n.Down, shard.Without(crash, n.Down)), p.down) {
 		p.stopObserver[node]()
 		if err := p.cluster.Kill(ctx, node); err != nil {
 			return err
 		}
 		p.down = append(p.down, node)
 	}
-	n.Started = without(p.down, n.Down)
+	n.Started = shard.Without(p.down, n.Down)
 	if err := p.setLinks(ctx, faults); err != nil {
 		return err
 	}
@@ -270,7 +270,7 @@ func (p *phase) change(ctx context.Context, began time.Time, faults []fault, cra
 	if err := p.setLinks(ctx, faults); err != nil { // a new process has no rules yet
 		return err
 	}
-	if err := p.setDisks(ctx, faults, without(p.plan.nodes, n.Down)); err != nil {
+	if err := p.setDisks(ctx, faults, shard.Without(p.plan.nodes, n.Down)); err != nil {
 		return err
 	}
 	p.announce(p.faults, faults, history.End)

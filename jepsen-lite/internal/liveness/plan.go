@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -146,17 +147,17 @@ func pick[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))]
 func (p *plan) faultsAround(rng *rand.Rand, name string) []fault {
 	node, home := []string{name}, p.region[name]
 	region, next := p.within(home), p.within((home+1)%len(regions))
-	everyone, otherNodes := slices.Concat(p.nodes, regions), without(p.nodes, node)
+	everyone, otherNodes := slices.Concat(p.nodes, regions), shard.Without(p.nodes, node)
 
-	regionCut := separate("region-cut", region, without(everyone, region))
-	regionCrash := separate("region-crash", region, without(everyone, region))
-	regionCrash.crash = without(region, regions)
+	regionCut := separate("region-cut", region, shard.Without(everyone, region))
+	regionCrash := separate("region-crash", region, shard.Without(everyone, region))
+	regionCrash.crash = shard.Without(region, regions)
 	isolate := separate("isolate", node, otherNodes)
 	return []fault{
 		regionCut, regionCut, regionCut, regionCrash, regionCrash, isolate, isolate,
-		separate("silent", node, without(everyone, node)),
+		separate("silent", node, shard.Without(everyone, node)),
 		separate("bridge", region, next),
-		separate("client-cut", regions[home:home+1], without(region, regions)),
+		separate("client-cut", regions[home:home+1], shard.Without(region, regions)),
 		pick(rng, oneWay(node, otherNodes), oneWay(otherNodes, node)),
 		{name: "kill", detail: name, down: node},
 		{name: "power", detail: strings.Join(p.nodes, ","), crash: p.nodes},
@@ -166,10 +167,6 @@ func (p *plan) faultsAround(rng *rand.Rand, name string) []fault {
 // within returns the nodes and the application of a region.
 func (p *plan) within(region int) []string {
 	return slices.DeleteFunc(slices.Concat(p.nodes, regions), func(name string) bool { return p.region[name] != region })
-}
-
-func without(all, some []string) []string {
-	return slices.DeleteFunc(slices.Clone(all), func(name string) bool { return slices.Contains(some, name) })
 }
 
 func oneWay(from, to []string) fault {
@@ -223,7 +220,7 @@ func linkName(name string) string {
 func (p *plan) String() string {
 	var parts []string
 	for i, name := range regions {
-		parts = append(parts, fmt.Sprintf("%s %v writes %v/s", name, without(p.within(i), regions), p.rates[i]))
+		parts = append(parts, fmt.Sprintf("%s %v writes %v/s", name, shard.Without(p.within(i), regions), p.rates[i]))
 	}
 	if b := p.backlog; b.count > 0 {
 		parts = append(parts, fmt.Sprintf("%s adds %d × %d KiB to %s", regions[b.region], b.count, b.size>>10, b.mode))

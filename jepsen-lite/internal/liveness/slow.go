@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -140,7 +141,7 @@ func (p *plan) narrow(ends []string, rate int64, shared bool) fault {
 // drawDisks slows the disks of all nodes, of all but one, or of any set.
 func (p *plan) drawDisks(rng *rand.Rand, node string) fault {
 	some := slices.DeleteFunc(slices.Clone(p.nodes), func(n string) bool { return n != node && rng.IntN(2) == 0 })
-	return slowDisks(pick(rng, p.nodes, without(p.nodes, []string{node}), some), pick(rng, 20*ms, 150*ms, 300*ms, 500*ms))
+	return slowDisks(pick(rng, p.nodes, shard.Without(p.nodes, []string{node}), some), pick(rng, 20*ms, 150*ms, 300*ms, 500*ms))
 }
 
 func slowDisks(nodes []string, sync time.Duration) fault {
