@@ -368,7 +368,7 @@ func (c *Client) contact(ctx context.Context, keyspace string) (reason error) {
 		if err == nil || store.AsError(err).Code != store.Unavailable || errors.As(err, new(route.OtherClusterError)) {
 			return c.forCaller(ctx, err)
 		}
-		if reason == nil || health.VerdictOf(ctx.Err(), began) != health.TimedOutEarly { // else the fetch had no chance
+		if reason == nil || health.VerdictOf(ctx.Err(), began) != health.TimedOutEarly { // ignore a fetch that the deadline cut short
 			reason = err
 		}
 		wait = backoff(wait)
