@@ -67,9 +67,9 @@ func (o *outsider) useLease(ctx context.Context, c *client.Client, at string) {
 	if err != nil || page.Revision <= pastLeases {
 		return // the next tick tries again
 	}
-	s.lease = page.Revision + 1 + rng.Uint64N(3)
+	s.lease = leaseRef{page.Revision + 1 + rng.Uint64N(3), page.Proof.Group.Shard}
 	if rng.IntN(4) == 0 {
-		s.lease = page.Revision - rng.Uint64N(pastLeases)
+		s.lease.id = page.Revision - rng.Uint64N(pastLeases)
 	}
 	if rng.IntN(4) == 0 {
 		s.kind = history.KeepAlive

@@ -258,7 +258,7 @@ func (s step) send(ctx context.Context, c *client.Client, opts ...client.Option)
 			return s.deletePrefixOnAP(ctx, k, opts), observation{}
 		}
 	case history.KeepAlive, history.Revoke:
-		opts = append(opts, client.InGroup(s.space.Shard(s.key)))
+		opts = append(opts, client.InGroup(s.lease.shard))
 	case history.Lock:
 		return s.lock(ctx, k, opts)
 	case history.Unlock:

@@ -242,12 +242,12 @@ func (l *lockers) observe(s step, what observation) {
 // leasedKeys writes keys with a TTL, keeps some of them alive, revokes others, and reads them.
 type leasedKeys struct {
 	scriptBase
-	leases map[string]uint64 // of this client's last puts with a TTL, by key
+	leases map[string]leaseRef // of this client's last puts with a TTL, by key
 }
 
 func (m *leasedKeys) next() step {
 	key := m.keys.pick()
-	lease := m.leases[key]
+	lease, granted := m.leases[key]
 	n := m.rng.IntN(100)
 	switch {
 	case n < 24:
@@ -262,9 +262,9 @@ func (m *leasedKeys) next() step {
 	case n < 27:
 		s, _ := m.remove(key)
 		return s
-	case n < 35 && lease > 0 && !m.avoidsLeases():
+	case n < 35 && granted && !m.avoidsLeases():
 		return step{kind: history.KeepAlive, space: m.space, key: key, lease: lease}
-	case n < 37 && lease > 0:
+	case n < 37 && granted:
 		delete(m.leases, key)
 		return step{kind: history.Revoke, space: m.space, key: key, lease: lease}
 	}
@@ -272,9 +272,9 @@ func (m *leasedKeys) next() step {
 }
 
 func (m *leasedKeys) observe(s step, what observation) {
-	if what.lease > 0 {
+	if what.lease.id > 0 {
 		if m.leases == nil || len(m.leases) >= maxKnownKeys {
-			m.leases = map[string]uint64{}
+			m.leases = map[string]leaseRef{}
 		}
 		m.leases[s.key] = what.lease
 	}

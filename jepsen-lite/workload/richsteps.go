@@ -10,9 +10,15 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
+// leaseRef names a lease. Each group numbers its own leases, and a migration changes the group of a key.
+type leaseRef struct {
+	id    uint64
+	shard uint32
+}
+
 // describe adds the fields of scans, txns, leases and locks to the call.
 func (s step) describe(c *history.Call) {
-	c.Delta, c.TTL, c.Lease = s.delta, s.ttl.Milliseconds(), s.lease
+	c.Delta, c.TTL, c.Lease = s.delta, s.ttl.Milliseconds(), s.lease.id
 	switch s.kind {
 	case history.Scan, history.Count, history.DeletePrefix:
 		c.Key, c.Prefix, c.Reverse = "", cmp.Or(s.widePrefix, s.key), s.reverse
@@ -52,7 +58,7 @@ func (s step) added(a history.Answer, r store.Result) (history.Answer, observati
 	case history.DeletePrefix:
 		a.Replaced, a.Count = nil, r.Deleted
 	case history.Put:
-		return a, observation{lease: r.Lease}
+		return a, observation{lease: leaseRef{r.Lease, r.Proof.Group.Shard}}
 	case history.Txn:
 		a.Replaced, a.Held = nil, &r.Held
 		saw := observation{known: true}

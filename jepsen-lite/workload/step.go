@@ -42,7 +42,7 @@ type step struct {
 	reverse  bool          // of a scan
 	ttl      time.Duration // of a put or a lock
 	ttlSteps []store.Step  // of a put: a transaction that is sent in its place, or nil
-	lease    uint64        // of a keepalive or a revoke
+	lease    leaseRef      // of a keepalive or a revoke
 	guard    *guard        // of a fenced put
 	heldLock *client.Lock  // of an unlock
 
@@ -83,7 +83,7 @@ type observation struct {
 	name    []byte   // ap: the context of a write
 
 	items []history.Item // found by a scan, or by the gets of a txn
-	lease uint64         // created by a put with a TTL
+	lease leaseRef       // created by a put with a TTL
 	lock  *client.Lock   // held since this answer
 }
 
@@ -134,9 +134,9 @@ func (s step) command() store.Command {
 	case history.DeletePrefix:
 		return store.Command{Op: store.DeletePrefix, Prefix: s.key}
 	case history.KeepAlive:
-		return store.Command{Op: store.KeepAlive, Lease: s.lease}
+		return store.Command{Op: store.KeepAlive, Lease: s.lease.id}
 	case history.Revoke:
-		return store.Command{Op: store.Revoke, Lease: s.lease}
+		return store.Command{Op: store.Revoke, Lease: s.lease.id}
 	case history.Delete:
 		c.Op, c.Value = store.Delete, nil
 	case history.CAS:

@@ -127,3 +127,25 @@ func TestAReadOfAMapTellsItsFields(t *testing.T) {
 		t.Errorf("%+v, %+v", c, remove.command())
 	}
 }
+
+func TestLeaseIsUsedInTheGroupThatGrantedIt(t *testing.T) {
+	cfg := Config{Workload: "ttl", Keyspaces: Keyspaces("ttl", "x"), Clients: 1, Seed: 1}
+	script := cfg.newProcesses(nodes{"n1"}, nil)[0].script
+	afterMigration := store.Result{Lease: 7, Proof: store.Proof{Group: store.GroupID{Keyspace: 9, Shard: 2}}}
+	used := map[history.Kind]bool{}
+	for range 1000 {
+		switch s := script.next(); s.kind {
+		case history.Put:
+			_, saw := s.wrote(afterMigration, nil)
+			script.observe(s, saw)
+		case history.KeepAlive, history.Revoke:
+			used[s.kind] = true
+			if want := (leaseRef{id: 7, shard: 2}); s.lease != want {
+				t.Fatalf("%s of %+v, want %+v", s.kind, s.lease, want)
+			}
+		}
+	}
+	if len(used) != 2 {
+		t.Errorf("the script sent only %v", used)
+	}
+}

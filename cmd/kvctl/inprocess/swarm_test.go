@@ -92,10 +92,12 @@ func TestOperatorWorksAmongFaults(t *testing.T) {
 func TestMigrationsWithRestoresAndLostDisks(t *testing.T) {
 	linktest.Long(t)
 	for _, workloads := range []string{"-w watch --beside ttl", "-w lock --beside ap-scan"} {
-		flags := workloads + " --nodes 3 --nemesis wipe --events reshard,convert,restore --time 15s --rate 40 --latency 2ms --seed 101"
-		if v := judge(t, flags, t.Output()).Verdict; v != check.Pass {
-			t.Errorf("%s: verdict %s", workloads, v)
-		}
+		t.Run(workloads, func(t *testing.T) {
+			flags := workloads + " --nodes 3 --nemesis wipe --events reshard,convert,restore --time 15s --rate 40 --latency 2ms --seed 101"
+			if v := judge(t, flags, t.Output()).Verdict; v != check.Pass {
+				t.Errorf("verdict %s", v)
+			}
+		})
 	}
 }
 
