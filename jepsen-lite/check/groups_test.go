@@ -27,3 +27,21 @@ func TestLeasesOfGroupsAreApart(t *testing.T) {
 		{"the lease of the key was renewed", script("0"), map[string]Verdict{"ttl": Fail}},
 	})
 }
+
+func TestLeaseKeepsItsIDInARestoredGroup(t *testing.T) {
+	script := func(call, group, readAt string) string {
+		return `
+			a 10-20 put y v rev=1 group=3/0 ttl_ms=100
+			a 100-110 put x v rev=2 group=3/0 ttl_ms=1000 granted=2
+			a 800-810 ` + call + ` - lease=2 group=` + group + `
+			a 820-830 get y nil rev=3 group=7/0
+			b ` + readAt + ` get x nil rev=4 group=7/0`
+	}
+	pass, fail := map[string]Verdict{"ttl": Pass}, map[string]Verdict{"ttl": Fail}
+	runCases(t, []scriptCase{
+		{"revoked", script("lease-revoke", "7/0", "900-910"), pass},
+		{"revoked in another shard", script("lease-revoke", "7/1", "900-910"), fail},
+		{"renewed", script("lease-keepalive", "7/0", "1500-1510"), fail},
+		{"renewed in another shard", script("lease-keepalive", "7/1", "1500-1510"), pass},
+	})
+}

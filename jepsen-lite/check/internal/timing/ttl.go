@@ -4,6 +4,7 @@ package timing
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"time"
 
@@ -30,15 +31,13 @@ type lifetime struct {
 // endFor returns the earliest end of the life, as seen by the act a. It includes keepalives that
 // had been answered before a was called.
 func (l *lifetime) endFor(a *record.Act) time.Duration {
+	if slices.ContainsFunc(l.revokes, func(op *history.Op) bool { return op.Begin < a.Return }) {
+		return 0
+	}
 	ends := l.end
 	for _, op := range l.keepAlives {
 		if op.OK() && op.End < a.Call {
 			ends = max(ends, op.Start+l.ttl)
-		}
-	}
-	for _, op := range l.revokes {
-		if op.Begin < a.Return {
-			return 0
 		}
 	}
 	return ends
@@ -97,7 +96,6 @@ func TTL(r *record.Record, checkAP func(*verdict.Compared) (gone int, v *verdict
 // lifetimes returns the writes of a key, or nil if none of them has a TTL.
 func lifetimes(r *record.Record, k record.Ref) []lifetime {
 	var out []lifetime
-	ends := false
 	for i := range r.Acts[k] {
 		a := &r.Acts[k][i]
 		if !a.Writes || a.Deletes && a.Op.Kind == history.Put {
@@ -105,23 +103,24 @@ func lifetimes(r *record.Record, k record.Ref) []lifetime {
 		}
 		l := lifetime{op: a.Op, end: record.Never, ttl: time.Duration(a.Op.TTL) * time.Millisecond, deletes: a.Deletes}
 		if l.ttl > 0 {
-			l.end, ends = a.Op.Start+l.ttl, true
+			l.end = a.Op.Start + l.ttl
 			l.keepAlives, l.revokes = leaseCalls(r, a.Op)
 		}
 		out = append(out, l)
 	}
-	if !ends {
+	if !slices.ContainsFunc(out, func(l lifetime) bool { return l.ttl > 0 }) {
 		return nil
 	}
 	return out
 }
 
-// leaseCalls returns the keepalives and revokes of the lease that a put created.
+// leaseCalls returns the keepalives and revokes of the lease that a put created. Each shard numbers its own
+// leases. A restore keeps these numbers, but changes the keyspace ID in the name of the group.
 func leaseCalls(r *record.Record, put *history.Op) (kept, revoked []*history.Op) {
 	for _, op := range r.Leases[put.Keyspace] {
 		switch {
 		case op.Failed() || put.Answer.Lease == 0 || op.Call.Lease != put.Answer.Lease:
-		case op.Group != "" && put.Group != "" && op.Group != put.Group: // each group numbers its own leases
+		case op.Group != "" && put.Group != "" && path.Base(op.Group) != path.Base(put.Group):
 		case op.Kind == history.KeepAlive:
 			kept = append(kept, op)
 		case op.Kind == history.Revoke:
@@ -200,11 +199,7 @@ func readAgain(r *record.Record, k record.Ref, lives []lifetime) *verdict.Violat
 		value, since := l.op.Call.Value, written[l.op.Call.Value]
 		var ended *record.Act
 		for i := range r.Acts[k] {
-			a := &r.Acts[k][i]
-			if !a.Reads || a.Writes {
-				continue
-			}
-			if a.Absent && since > 0 && a.Call > since && (ended == nil || a.Return < ended.Return) {
+			if a := &r.Acts[k][i]; a.Reads && !a.Writes && a.Absent && since > 0 && a.Call > since && (ended == nil || a.Return < ended.Return) {
 				ended = a
 			}
 		}
