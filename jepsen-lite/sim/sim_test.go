@@ -2,7 +2,6 @@ package sim_test
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"slices"
@@ -11,10 +10,10 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/inprocess"
-	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/jepsen-lite/bugs"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
@@ -68,7 +67,9 @@ func recordTo(t *testing.T, o scenario.Options, on localcluster.MemoryConfig, to
 			t.Fatal(err)
 		}
 		defer func() {
-			if err := cluster.Close(); err != nil && !errors.Is(err, engine.ErrWrongCache) { // the checker caches reports that
+			// Close returns the errors of nodes that have exited. A planted bug may cause such an exit,
+			// which the checkers exits and caches report.
+			if err := cluster.Close(); err != nil && mutant.Name() == "" {
 				t.Error(err)
 			}
 		}()
