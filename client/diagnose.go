@@ -72,7 +72,7 @@ func (k *call) diagnose(err error) error {
 		return err
 	}
 	e := *last
-	if e.Msg, e.Try = k.reason(&e); e.MaybeApplied() || e.Try == "" { // such a write must not simply be repeated
+	if e.Msg, e.Try = k.reason(&e); e.MaybeApplied() { // such a write must not simply be repeated
 		e.Try = last.Try
 	}
 	if e.Msg != last.Msg && last.Cause != nil {
@@ -81,8 +81,8 @@ func (k *call) diagnose(err error) error {
 	return &e
 }
 
-// reason returns the most useful fact that the client knows about a failed call, and a hint or "". It may
-// change the Node of the error to the one that the fact is about.
+// reason returns the most useful fact that the client knows about a failed call, and the hint for that fact, if any.
+// It may change the Node of the error to the one that the fact is about.
 func (k *call) reason(last *store.Error) (why, try string) {
 	router, members, leader := k.c.router, k.keyspace.Members(k.group.Shard), k.route.namedLeader
 	responds := func(node string) bool {
@@ -109,11 +109,11 @@ func (k *call) reason(last *store.Error) (why, try string) {
 	case r != nil && r.MaybeApplied() == last.MaybeApplied():
 		return r.Why(), r.Try
 	case !responds(leader):
-		return who + " cannot reach the leader " + leader, ""
+		return who + " cannot reach the leader " + leader, last.Try
 	case k.Reach == transport.Unanswered && (k.Wait.Err != nil || k.op == "watch"):
-		return k.Node + " did not respond in time", ""
+		return k.Node + " did not respond in time", last.Try
 	}
-	return last.Msg, ""
+	return last.Msg, last.Try
 }
 
 // majorityHint returns what a call without a majority can do instead.
