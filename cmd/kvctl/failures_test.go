@@ -19,6 +19,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -39,6 +40,7 @@ type situation struct {
 	only   string // the one call that is made, without the evidence that others would collect
 	value  int    // the size of the values that are written
 	copies int    // how often each call is made at the same time
+	limits rpc.Limits
 	config func(*client.Config)
 	fault  func(*failing)
 }
@@ -79,6 +81,20 @@ var situations = []situation{
 	{name: "The client allows one call at a time to each node, and makes eight of each kind", copies: 8,
 		config: func(c *client.Config) { c.Resilience.Bulkhead = client.Bulkhead{Calls: 1, Wait: -1} },
 		fault:  func(*failing) {}},
+	{name: "Nodes have --max-requests 2 and slow disks, and get 20 ap puts", only: "ap put", copies: 20,
+		limits: rpc.Limits{Requests: 2}, config: timeout(time.Second),
+		fault: func(f *failing) { f.slowDisks(200 * time.Millisecond) }},
+	{name: "Nodes have --client-rate 10, and get 200 strong gets", only: "cp strong get", copies: 200,
+		limits: rpc.Limits{Rate: 10}, config: timeout(time.Second),
+		fault: func(*failing) {}},
+	{name: "All nodes are down, and earlier calls have opened the client's circuit breakers", only: "ap put",
+		config: timeout(100 * time.Millisecond),
+		fault: func(f *failing) {
+			f.kill("n1", "n2", "n3")
+			for range 30 {
+				_, _ = f.app.Keyspace("notes").Get(f.t.Context(), "before")
+			}
+		}},
 }
 
 func timeout(d time.Duration) func(*client.Config) { return func(c *client.Config) { c.Timeout = d } }
@@ -160,18 +176,18 @@ func wording(result string) string {
 // run returns the distinct results of each call. A success counts only if all its copies succeed.
 func (s situation) run(t *testing.T) (results [][]string) {
 	linktest.Bubble(t, func(t *testing.T) {
-		f := startFailing(t)
-		app := f.open(s.at, s.config)
+		f := startFailing(t, s.limits)
+		f.app = f.open(s.at, s.config)
 		calls := slices.DeleteFunc(f.calls(make([]byte, s.value)), func(c dataCall) bool { return s.only != "" && c.name != s.only })
 		if s.only == "" {
-			f.must(errorOf(app.Keyspace("orders").Put(t.Context(), "before", nil)))
+			f.must(errorOf(f.app.Keyspace("orders").Put(t.Context(), "before", nil)))
 		}
 		s.fault(f)
 		copies := cmp.Or(s.copies, 1)
 		errs, keyOf := make([]error, len(calls)*copies), func(i int) string { return fmt.Sprint("k", i+1) }
 		var all sync.WaitGroup
 		for i := range errs {
-			all.Go(func() { errs[i] = calls[i/copies].do(app.Keyspace(calls[i/copies].keyspace()), keyOf(i)) })
+			all.Go(func() { errs[i] = calls[i/copies].do(f.app.Keyspace(calls[i/copies].keyspace()), keyOf(i)) })
 		}
 		all.Wait()
 		f.heal()
@@ -269,13 +285,14 @@ func (f *failing) calls(value []byte) (calls []dataCall) {
 type failing struct {
 	t       *testing.T
 	nodes   *localcluster.Memory
+	app     *client.Client      // makes the calls
 	session *client.Session     // of the reads
 	wait    func(time.Duration) // in virtual time
 }
 
-func startFailing(t *testing.T) *failing {
+func startFailing(t *testing.T, limits rpc.Limits) *failing {
 	t.Cleanup(func() { time.Sleep(time.Minute) }) // for the goroutines of closed connections
-	nodes, err := localcluster.NewMemory(t.Context(), localcluster.MemoryConfig{Nodes: 3, Latency: time.Millisecond})
+	nodes, err := localcluster.NewMemory(t.Context(), localcluster.MemoryConfig{Nodes: 3, Latency: time.Millisecond, Limits: limits})
 	f := &failing{t: t, nodes: nodes, wait: time.Sleep}
 	f.must(err)
 	t.Cleanup(func() { f.must(nodes.Close()) })

@@ -28,6 +28,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
@@ -45,6 +46,7 @@ type MemoryConfig struct {
 	// that tables are written, and Cache is 1 MiB if zero. If KeyCaches is zero, the nodes with even numbers get
 	// 4 KiB, so that replicas with and without a cached answer meet. CheckCaches is always set.
 	Storage node.Storage
+	Limits  rpc.Limits // of the client requests at each node
 	// Zone returns the zone of the named node; if it is nil, nodes have no zones.
 	Zone func(name string) string
 	// Clock returns the wall clock of the named node; nil is time.Now.
@@ -210,8 +212,8 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 	cfg := node.Config{
 		Node: name, Data: dataOf(name), Expect: m.cfg.Nodes, AllowFaults: true, Join: seeds, OldFormat: m.cfg.OldFormat,
 		Network: node.Network{Endpoint: endpoint, DialSeed: m.net.DialClient},
-		Storage: m.cfg.Storage,
-		Timing:  m.cfg.Timing, Clock: m.cfg.Clock(name), Logger: m.cfg.Logger, Spans: m.cfg.Spans, Tap: &m.tap,
+		Storage: m.cfg.Storage, Limits: m.cfg.Limits,
+		Timing: m.cfg.Timing, Clock: m.cfg.Clock(name), Logger: m.cfg.Logger, Spans: m.cfg.Spans, Tap: &m.tap,
 	}
 	if m.cfg.Zone != nil {
 		cfg.Zone = m.cfg.Zone(name)
@@ -253,19 +255,13 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 
 // WrongCache returns the error of the first node that has ended because a cache differed from its storage, or nil.
 func (m *Memory) WrongCache() error {
-	if err := m.wrongCache.Load(); err != nil {
-		return *err
-	}
-	return nil
+	return *cmp.Or(m.wrongCache.Load(), new(error))
 }
 
 // UnexpectedExit returns the error of the first node that has exited although it was not stopped, its disk was
 // intact, and the cluster had not rejected it. It returns nil if there is none.
 func (m *Memory) UnexpectedExit() error {
-	if err := m.unexpectedExit.Load(); err != nil {
-		return *err
-	}
-	return nil
+	return *cmp.Or(m.unexpectedExit.Load(), new(error))
 }
 
 // exitIsIntended reports whether a node has exited as docs/disaster-recovery.md describes: it was removed, a
