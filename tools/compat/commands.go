@@ -16,11 +16,11 @@ import (
 type command struct {
 	path    string   // as it is typed, "kvctl cluster start"
 	aliases []string // its other names
-	flags   map[string]flag
+	flags   map[string]flagSpec
 	below   []string // names of its subcommands
 }
 
-type flag struct{ kind, value, short string }
+type flagSpec struct{ kind, value, short string }
 
 var (
 	// A line of help on a flag: "  -o, --output string   table or json (default "table")".
@@ -116,7 +116,7 @@ func compareFlags(ctx context.Context, dir string, old, current command) (broken
 
 // hidden reports whether the command accepts a flag that its help does not show, such as a
 // deprecated one.
-func hidden(ctx context.Context, dir, path, name string, was flag) bool {
+func hidden(ctx context.Context, dir, path, name string, was flagSpec) bool {
 	value := map[string]string{"": "true", "int": "1", "uint": "1", "float": "1", "duration": "1s"}[was.kind]
 	_, err := help(ctx, dir, path, "--"+name+"="+value)
 	return err == nil
@@ -134,7 +134,7 @@ func describe(ctx context.Context, dir, path string) (*command, error) {
 	if err != nil || !usage && strings.Contains(path, " ") { // for an unknown command, help describes its parent
 		return nil, nil
 	}
-	c := &command{path: path, flags: map[string]flag{}}
+	c := &command{path: path, flags: map[string]flagSpec{}}
 	if names := aliasLine.FindStringSubmatch(text); names != nil {
 		c.aliases = strings.Split(names[1], ", ")[1:] // the first is the name itself
 	}
@@ -142,7 +142,7 @@ func describe(ctx context.Context, dir, path string) (*command, error) {
 	for line := range strings.Lines(text) {
 		line = strings.TrimRight(line, "\n")
 		if f := flagLine.FindStringSubmatch(line); f != nil {
-			is := flag{kind: f[3], short: f[1]}
+			is := flagSpec{kind: f[3], short: f[1]}
 			if value := defaultText.FindStringSubmatch(f[4]); value != nil {
 				is.value = value[1]
 			}

@@ -6,7 +6,8 @@
 //	go -C tools run ./compat commands   commands and flags
 //	go -C tools run ./compat proto      the protobuf API
 //	go -C tools run ./compat routes     the HTTP routes
-//	go -C tools run ./compat programs c7b9f921
+//	go -C tools run ./compat behavior   failures and latency of random workloads; -h lists its flags
+//	go -C tools run ./compat programs c59d02ff
 //	                                    print the directory with kvctl and kvnode of that release
 //	go -C tools run ./compat types windows darwin
 //	                                    whether the code compiles for these systems
@@ -53,12 +54,14 @@ func execute(ctx context.Context, args []string) error {
 			}
 		}
 		return nil
+	case len(args) > 0 && args[0] == "behavior":
+		return compareBehavior(ctx, root, args[1:])
 	case len(args) == 2 && args[0] == "programs":
-		i := slices.IndexFunc(releases, func(r release) bool { return r.hasName(args[1]) })
-		if i < 0 {
-			return fmt.Errorf("%q is not one of the releases %s", args[1], releases)
+		r, err := findRelease(releases, args[1])
+		if err != nil {
+			return err
 		}
-		dir, err := releases[i].programs(ctx, root)
+		dir, err := r.programs(ctx, root)
 		if err == nil {
 			fmt.Println(dir)
 		}
@@ -68,7 +71,7 @@ func execute(ctx context.Context, args []string) error {
 	case len(args) == 2 && checks[args[0]] != nil && args[1] == "newest":
 		return compare(ctx, root, args[0], releases[len(releases)-1:])
 	}
-	return fmt.Errorf("%q: api|commands|proto|routes [newest], programs RELEASE, or types GOOS…", args)
+	return fmt.Errorf("%q: api|commands|proto|routes [newest], behavior [FLAG…], programs RELEASE, or types GOOS…", args)
 }
 
 // compare runs the named check against each of the given releases.

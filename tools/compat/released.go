@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -22,6 +23,7 @@ var releases = []release{
 	"27080a6002dfb459be5301344c914a3acb062063",
 	"90affe619456735c36609c4e36da7c3aa2d2a058",
 	"c7b9f921e3f1e79548a845c5b9d1b127334c12f4",
+	"c59d02ffca2242c574322ed05133411bdda83d8e",
 }
 
 // String returns the abbreviated hash.
@@ -30,6 +32,15 @@ func (r release) String() string { return string(r[:7]) }
 // hasName reports whether name is the hash, abbreviated to seven or more digits.
 func (r release) hasName(name string) bool {
 	return len(name) >= len(r.String()) && strings.HasPrefix(string(r), name)
+}
+
+// findRelease returns the release in list that has the name.
+func findRelease(list []release, name string) (release, error) {
+	i := slices.IndexFunc(list, func(r release) bool { return r.hasName(name) })
+	if i < 0 {
+		return "", fmt.Errorf("%q is not one of the releases %s", name, list)
+	}
+	return list[i], nil
 }
 
 // pinned lists the modules whose versions a release takes from the working tree. The releases name

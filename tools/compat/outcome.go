@@ -1,0 +1,117 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// outcome is the result of one run of a workload, as tests/workloads writes it.
+type outcome struct {
+	Workload string
+	Streams  []streamOutcome
+	// Aborted is the reason why the run has no result, such as a panic.
+	Aborted string
+}
+
+// streamOutcome sums up calls of one kind, which have the same timeout.
+type streamOutcome struct {
+	Stream        string
+	Calls, Failed int
+	// Error is the error of the first call that failed.
+	Error string
+	// Total is the sum of the latencies.
+	Timeout, Total, Slowest time.Duration
+}
+
+// verdict is the result of comparing two builds on one workload.
+type verdict int
+
+const (
+	// demanding means that the workload is not harmless on the release, so nothing is promised.
+	demanding verdict = iota
+	unharmed
+	failing
+	slower
+	verdicts
+)
+
+// judgeRuns compares runs of one workload on a release with runs on the subject. If every run on the release is
+// harmless, no call may fail on the subject, and the mean latency may be at most a quarter higher.
+func judgeRuns(before, after []outcome) verdict {
+	switch {
+	case !all(before, outcome.harmless):
+		return demanding
+	case !all(after, outcome.succeeded):
+		return failing
+	case 4*medianLatency(after) > 5*medianLatency(before):
+		return slower
+	}
+	return unharmed
+}
+
+func all[T any](list []T, holds func(T) bool) bool {
+	return !slices.ContainsFunc(list, func(element T) bool { return !holds(element) })
+}
+
+// succeeded reports whether all calls succeeded.
+func (o outcome) succeeded() bool {
+	return o.Aborted == "" && all(o.Streams, func(s streamOutcome) bool { return s.Failed == 0 })
+}
+
+// harmless reports whether all calls succeeded in under half of their timeouts.
+func (o outcome) harmless() bool {
+	return o.succeeded() && all(o.Streams, func(s streamOutcome) bool { return 2*s.Slowest < s.Timeout })
+}
+
+// meanLatency returns the mean latency of all calls.
+func (o outcome) meanLatency() time.Duration {
+	var sum streamOutcome
+	for _, s := range o.Streams {
+		sum.Calls += s.Calls
+		sum.Total += s.Total
+	}
+	return sum.meanLatency()
+}
+
+// medianLatency returns the median of the mean latencies of runs.
+func medianLatency(runs []outcome) time.Duration {
+	var means []time.Duration
+	for _, run := range runs {
+		means = append(means, run.meanLatency())
+	}
+	slices.Sort(means)
+	return means[len(means)/2]
+}
+
+// failure describes the stream with the most failed calls, or why the run was aborted.
+func (o outcome) failure() string {
+	if o.Aborted != "" {
+		return "aborted: " + o.Aborted
+	}
+	return slices.MaxFunc(o.Streams, func(a, b streamOutcome) int { return cmp.Compare(a.Failed, b.Failed) }).String()
+}
+
+// mostDelayed describes the stream whose calls have lost the most time, compared with another run.
+func (o outcome) mostDelayed(before outcome) string {
+	worst := 0
+	for i, s := range o.Streams {
+		if s.Total-before.Streams[i].Total > o.Streams[worst].Total-before.Streams[worst].Total {
+			worst = i
+		}
+	}
+	return o.Streams[worst].String()
+}
+
+func (s streamOutcome) meanLatency() time.Duration { return s.Total / time.Duration(max(s.Calls, 1)) }
+
+func (s streamOutcome) String() string {
+	text := fmt.Sprintf("%s: mean %v, slowest %v", s.Stream, rounded(s.meanLatency()), rounded(s.Slowest))
+	if s.Failed > 0 {
+		text += fmt.Sprintf(", %d of %d calls failed: %s", s.Failed, s.Calls, s.Error)
+	}
+	return text
+}
+
+func rounded(d time.Duration) time.Duration { return d.Round(10 * time.Microsecond) }
