@@ -76,6 +76,17 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (store.Changes,
 	case q.From < v.History:
 		return nil, compacted(q.From, v.History)
 	}
+	// A key that has not changed needs no search of the history. Otherwise each of many watches that
+	// begin together would read all writes that were made while it waited to be opened.
+	if q.Key != "" && next <= v.Revision {
+		items, err := keysAt(v.View, q.Key)
+		if err != nil {
+			return nil, err
+		}
+		if len(items) == 1 && items[0].Revision < next {
+			next = v.Revision + 1
+		}
+	}
 	return r.watches.Watch(r.cursorAt(v.View, next), q), nil
 }
 

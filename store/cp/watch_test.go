@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
@@ -50,6 +51,21 @@ func seen(t *testing.T, w store.Changes, until uint64) []string {
 			return out
 		}
 	}
+}
+
+func TestWatchOfAKeySkipsTheHistoryOnlyIfTheKeyIsUnchanged(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, frequent)
+		old := c.put("k", "old").Revision
+		changed := c.put("k", "new").Revision
+		last := c.put("other", "1").Revision
+		for from, want := range map[uint64]uint64{old: old - 1, changed: changed - 1, changed + 1: last} {
+			w := c.leader().watch(t, store.WatchQuery{Key: "k", From: from})
+			if got := w.(*feed.Watch).Passed(); got != want {
+				t.Errorf("the watch from revision %d begins after %d, want %d", from, got, want)
+			}
+		}
+	})
 }
 
 func TestWatchOnAFollowerSurvivesASnapshotInstalledUnderIt(t *testing.T) {
