@@ -231,6 +231,9 @@ func (q Query) Check() error {
 	if q.CountStep != 0 && !q.Count {
 		return &Error{Code: Invalid, Msg: "the query has a step for a count, and does not count"}
 	}
+	if err := q.checkCandidate(); err != nil {
+		return err
+	}
 	if q.Limit == 0 && !q.Count {
 		if q.Prefix != "" || q.To != "" || q.Reverse || q.KeysOnly || q.Page != "" || q.Leases {
 			return &Error{Code: Invalid, Msg: "a read of one key has no range", Try: "a limit, which makes it a scan"}
@@ -250,6 +253,20 @@ func (q Query) Check() error {
 		return &Error{Code: Invalid, Msg: "a list of leases has no range of keys, no direction and no count", Try: "a limit alone"}
 	}
 	return nil
+}
+
+func (q Query) checkCandidate() error {
+	if q.Candidate == "" {
+		return nil
+	}
+	wholeQueue := q.Prefix != "" && q.Prefix == Command{Key: q.Candidate}.QueuePrefix() && q.Key == "" && q.To == ""
+	if !wholeQueue || !q.KeysOnly || q.Limit < 2 || q.Reverse || q.Count {
+		return &Error{
+			Code: Invalid, Msg: "the query names a candidate, and does not list the keys of its queue",
+			Try: "the candidate's key up to its last slash as the prefix, keys only, and a limit above 1",
+		}
+	}
+	return CheckKey(q.Candidate)
 }
 
 func (q Query) checkLevel() error {

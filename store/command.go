@@ -365,7 +365,7 @@ type Result struct {
 	More    bool   // of a DeletePrefix: keys are left, and another command must delete them
 
 	// Queued reports that Ahead is known. It is false unless the command has Enqueue, and also if the key is
-	// gone already, if its queue has more than MaxPage keys, or if the node runs an earlier release.
+	// gone already, if its queue has more than about 80,000 keys, or if the node runs an earlier release.
 	Queued bool
 	// Ahead is the key just before the new one in its queue, at some time after the write. It is "" if the new
 	// key was the first.

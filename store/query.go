@@ -40,6 +40,10 @@ type Query struct {
 	// On a first page it also makes the node keep the view for ten minutes between pages, because the caller's link
 	// may be slow. A read of one key fails with TooLarge if its item is larger. Nodes of earlier releases ignore it.
 	PageBytes uint32
+	// Candidate names a key of the queue that has Prefix: see Command.Enqueue. The page may then omit all keys
+	// except this one and the one ahead of it. It requires KeysOnly, a Limit above 1, and no other bounds.
+	// Nodes of earlier releases and ap keyspaces ignore it.
+	Candidate string
 	// Leases reads the leases of the group in place of keys, in the order of their IDs. cp only.
 	Leases bool
 	// Siblings returns all siblings of an ap key with their dots, whatever the conflict policy

@@ -115,6 +115,7 @@ func SetQuery(m *kvpb.ReadRequest, q *store.Query) {
 		CountStep: q.CountStep,
 		Page:      q.Page,
 		LastPage:  q.LastPage,
+		Candidate: q.Candidate,
 		PageBytes: q.PageBytes,
 		Leases:    q.Leases,
 	}
@@ -140,6 +141,7 @@ func FromQuery(r *kvpb.ReadRequest) (store.Query, error) {
 		CountStep: r.GetCountStep(),
 		Page:      r.GetPage(),
 		LastPage:  r.GetLastPage(),
+		Candidate: r.GetCandidate(),
 		PageBytes: r.GetPageBytes(),
 		Leases:    r.GetLeases(),
 	}, nil

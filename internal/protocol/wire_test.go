@@ -88,7 +88,7 @@ func (d draw) query() store.Query {
 		Limit: int(rapid.Uint32().Draw(d.T, "limit")), Prefix: d.text("prefix"), To: d.text("to"), Reverse: d.yes("reverse"),
 		KeysOnly: d.yes("keys only"), Count: d.yes("count"), Page: d.text("page"), Leases: d.yes("leases"), Siblings: d.yes("siblings"),
 		PageBytes: uint32(d.number("page bytes")),
-		CountStep: uint32(d.number("count step")), LastPage: d.yes("last page"),
+		CountStep: uint32(d.number("count step")), LastPage: d.yes("last page"), Candidate: d.text("candidate"),
 	}
 }
 

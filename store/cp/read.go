@@ -59,9 +59,17 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (page store.Page, err
 	if err != nil {
 		return page, err
 	}
+	var position kvstate.Position
+	if q.Candidate != "" && q.Page == "" {
+		if position, err = r.locate(ctx, &v, q.Candidate); err != nil {
+			return page, err
+		}
+	}
 	defer v.Close()
 
-	if q.Scan() {
+	if position.Known {
+		page.Items, err = keysAt(v.View, q.Candidate, position.Ahead)
+	} else if q.Scan() {
 		page, err = r.scans.page(ctx, q, v, from)
 		if len(page.Leases) > 0 && r.group.TermOpen() {
 			for i, lease := range page.Leases {
@@ -85,6 +93,35 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (page store.Page, err
 	page.Proof = r.proof()
 	v.describe(&page.Proof, began)
 	return page, nil
+}
+
+// locate returns the position of a key in its queue. Positions are known only in the latest state, so it
+// moves v there. After an error v is closed.
+func (r *Replica) locate(ctx context.Context, v *readView, key string) (kvstate.Position, error) {
+	latest, position, err := r.machine.Locate(ctx, key)
+	if err == nil && latest.Epoch != v.Epoch { // the session was checked against the epoch of v
+		latest.Close()
+		return kvstate.Position{}, nil
+	}
+	v.Close()
+	v.View = latest
+	return position, err
+}
+
+// keysAt returns the items of those keys that exist, in key order and without values. It ignores empty keys.
+func keysAt(v *kvstate.View, keys ...string) (items []store.Item, _ error) {
+	slices.Sort(keys)
+	for _, key := range keys {
+		if key == "" {
+			continue
+		}
+		item, err := v.Items(store.Query{Key: key, KeysOnly: true})
+		if err != nil {
+			return nil, err
+		}
+		items = append(items, item...)
+	}
+	return items, nil
 }
 
 // readView is the view that a read is served from, and what the read may say of it.

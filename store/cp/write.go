@@ -67,7 +67,7 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 		return result, &store.Error{Code: code, Reason: store.Reason(answer.Reason), Msg: answer.Msg, Try: tryFor(c, code)}
 	}
 	if c.Enqueue {
-		r.addAhead(c, &result)
+		r.addAhead(ctx, c.Key, &result)
 	}
 	return result, nil
 }
@@ -92,24 +92,23 @@ func (r *Replica) extendLease(ctx context.Context, id uint64) (store.Result, err
 	return store.Result{Revision: v.Revision, Entry: slices.Clone(v.Entry), Deps: v.EncodedDeps, Lease: id, TTL: ttl, Proof: r.proof()}, nil
 }
 
-// addAhead adds to the result of c which key is ahead of the one that c has created. That is read after the
+// addAhead adds to the result of a put which key is ahead of the one that it has created. That is read after the
 // write, so the log and the replicated state do not depend on it. After an error the result stays as it is,
 // because the write has succeeded; the caller then reads the queue itself.
-func (r *Replica) addAhead(c store.Command, result *store.Result) {
+func (r *Replica) addAhead(ctx context.Context, key string, result *store.Result) {
 	if r.machine.Enter() != nil {
 		return
 	}
 	defer r.machine.Leave()
-	v, err := r.machine.Latest()
+	v, at, err := r.machine.Locate(ctx, key)
 	if err != nil {
 		return
 	}
 	defer v.Close()
-	ahead, known, err := v.Ahead(c.QueuePrefix(), c.Key, result.Revision)
-	if err != nil || !known {
+	if at.Created != result.Revision {
 		return
 	}
-	result.Ahead, result.Queued = ahead, true
+	result.Ahead, result.Queued = at.Ahead, true
 	// The last holder of a lock may have written and left since the put. The next one must see its writes.
 	result.Entry, result.Deps = slices.Clone(v.Entry), v.EncodedDeps
 }

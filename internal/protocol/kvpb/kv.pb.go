@@ -422,6 +422,7 @@ type ReadRequest struct {
 	CountStep     uint32                 `protobuf:"varint,22,opt,name=count_step,json=countStep,proto3" json:"count_step,omitempty"`               // above 0: a count may end early, after at most so many keys, and set next
 	LastPage      bool                   `protobuf:"varint,23,opt,name=last_page,json=lastPage,proto3" json:"last_page,omitempty"`                  // a page with limit items has no next, and the node keeps no view for it
 	PageBytes     uint32                 `protobuf:"varint,24,opt,name=page_bytes,json=pageBytes,proto3" json:"page_bytes,omitempty"`               // above 0: a page ends early at about this size, and a larger get fails with TooLarge; earlier releases ignore it
+	Candidate     string                 `protobuf:"bytes,28,opt,name=candidate,proto3" json:"candidate,omitempty"`                                 // a key of the lock queue at prefix: the page may have only this key and the one ahead; earlier releases ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -622,6 +623,13 @@ func (x *ReadRequest) GetPageBytes() uint32 {
 		return x.PageBytes
 	}
 	return 0
+}
+
+func (x *ReadRequest) GetCandidate() string {
+	if x != nil {
+		return x.Candidate
+	}
+	return ""
 }
 
 type ReadResponse struct {
@@ -10484,7 +10492,7 @@ var File_kv_v1_kv_proto protoreflect.FileDescriptor
 
 const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
-	"\x0ekv/v1/kv.proto\x12\fdialkv.kv.v1\"\x81\x05\n" +
+	"\x0ekv/v1/kv.proto\x12\fdialkv.kv.v1\"\x9f\x05\n" +
 	"\vReadRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x1f\n" +
 	"\vkeyspace_id\x18\x02 \x01(\x04R\n" +
@@ -10513,7 +10521,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"count_step\x18\x16 \x01(\rR\tcountStep\x12\x1b\n" +
 	"\tlast_page\x18\x17 \x01(\bR\blastPage\x12\x1d\n" +
 	"\n" +
-	"page_bytes\x18\x18 \x01(\rR\tpageBytes\"\xa5\x04\n" +
+	"page_bytes\x18\x18 \x01(\rR\tpageBytes\x12\x1c\n" +
+	"\tcandidate\x18\x1c \x01(\tR\tcandidate\"\xa5\x04\n" +
 	"\fReadResponse\x12(\n" +
 	"\x05items\x18\x01 \x03(\v2\x12.dialkv.kv.v1.ItemR\x05items\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x1a\n" +

@@ -46,6 +46,7 @@ type Machine struct {
 	state       *state
 	expiry      *Expiry
 	views       atomic.Pointer[View] // the latest state, for readers
+	queues      queueIndex
 
 	writing chan struct{} // held while the state or the view changes; a mutex would block virtual time
 	broken  bool          // a change has failed, so state may be ahead of the rows; guarded by writing
@@ -105,6 +106,7 @@ func (m *Machine) apply(entries []raftgroup.Entry) ([]any, error) {
 	answers := make([]any, len(entries))
 	tx, since, term := s.begin(), s.meta.Revision, s.meta.AppliedTerm
 	var changes []Change
+	imported := false
 	for i, entry := range entries {
 		if entry.Index <= s.meta.AppliedIndex {
 			continue
@@ -123,6 +125,7 @@ func (m *Machine) apply(entries []raftgroup.Entry) ([]any, error) {
 				return nil, err
 			}
 			epoch := s.meta.Epoch
+			imported = imported || c[0].Op == logpb.Command_OP_IMPORT
 			answer, own, err := m.applyAlone(entry, batch)
 			if err != nil {
 				return nil, err
@@ -152,7 +155,7 @@ func (m *Machine) apply(entries []raftgroup.Entry) ([]any, error) {
 	}
 	if m.Current() != nil {
 		v := s.view()
-		v.Since, v.Recent = since, append(changes, tx.changes...)
+		v.Since, v.Recent, v.imported = since, append(changes, tx.changes...), imported
 		m.publish(v)
 	}
 	return answers, nil
@@ -221,7 +224,10 @@ func decode(entry raftgroup.Entry) (*logpb.Batch, error) {
 
 // publish makes a view of the state visible to readers.
 func (m *Machine) publish(v *View) {
+	m.queues.mu.Lock()
 	old := m.views.Swap(v)
+	m.queues.follow(old, v)
+	m.queues.mu.Unlock()
 	if old == nil || old.Gate != v.Gate {
 		m.gateChanged.All()
 	}

@@ -37,6 +37,8 @@ type View struct {
 	// the engine.
 	Since  uint64
 	Recent []Change
+	// imported is set if keys were imported after the revision Since. Recent lacks them.
+	imported bool
 
 	Next chan struct{} // closed when there is a newer view, or none
 
