@@ -20,6 +20,7 @@ import (
 	"github.com/dialkv/dialkv/internal/revision"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -28,7 +29,7 @@ const (
 	// stagingAttempts is how often a keyspace is begun anew after a node has failed in the middle of an
 	// ap group, which cannot be continued without the risk of counting something twice.
 	stagingAttempts = 3
-	// discardTimeout limits the deletion of a staging keyspace after an error.
+	// discardTimeout limits the deletion of a staging keyspace after an error. A slow link extends it.
 	discardTimeout = 5 * time.Second
 )
 
@@ -259,7 +260,7 @@ func (r *backupRestorer) stageAndPublish(ctx context.Context, k *logpb.BackupKey
 		}
 		err = r.nodes.catalog(ctx, kvpb.Backup_PublishKeyspace_FullMethodName, request, new(kvpb.PublishKeyspaceResponse))
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
+	ctx, cancel := deadline.WithSoft(context.WithoutCancel(ctx), discardTimeout)
 	defer cancel()
 	if err == nil {
 		_, _ = r.c.lookUp(ctx, name) // later calls of this client fetch the topology otherwise

@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
@@ -179,8 +180,12 @@ func (q queue) newKey() string {
 
 // occupied reports whether the queue has a candidate.
 func (q queue) occupied(ctx context.Context) (found bool, err error) {
-	if n, err := q.k.Count(ctx, store.Query{Prefix: q.prefix}, In(q.session)); err != nil || n == 0 {
+	page, err := q.k.Read(ctx, store.Query{Prefix: q.prefix, Limit: 1, LastPage: true, KeysOnly: true}, In(q.session))
+	if err != nil || len(page.Items) == 0 {
 		return false, err
+	}
+	if q.has(page.Items[0].Key) {
+		return true, nil
 	}
 	_, err = q.each(ctx, store.Query{KeysOnly: true, Level: Strong}, func(store.Item) { found = true })
 	return found, err
@@ -212,7 +217,7 @@ func (k *Keyspace) acquire(ctx context.Context, kind, name string, value []byte,
 		return nil, err
 	}
 	defer cancel()
-	s, at, err := q.enqueue(ctx, value, ttl)
+	s, at, err := q.enqueueWhenAdmitted(ctx, value, ttl)
 	if err != nil {
 		return nil, err
 	}
@@ -223,10 +228,28 @@ func (k *Keyspace) acquire(ctx context.Context, kind, name string, value []byte,
 	return s, nil
 }
 
+// enqueueWhenAdmitted repeats enqueue while that fails with Overloaded, which applies nothing. A put has the timeout
+// of one call, but a candidate waits for as long as ctx allows.
+func (q queue) enqueueWhenAdmitted(ctx context.Context, value []byte, ttl time.Duration) (*queuePlace, standing, error) {
+	for wait := time.Duration(0); ; {
+		s, at, err := q.enqueue(ctx, value, ttl)
+		if err == nil || store.AsError(err).Code != store.Overloaded {
+			return s, at, err
+		}
+		wait = backoff(wait)
+		if q.k.c.pause(ctx, max(wait, store.AsError(err).RetryAfter)) != nil {
+			return nil, at, q.k.c.forCaller(ctx, err)
+		}
+	}
+}
+
 // enqueue takes a place at the end of the queue. The caller must release or abandon it.
 func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*queuePlace, standing, error) {
 	if err := store.CheckTTL(ttl); err != nil {
 		return nil, standing{}, err
+	}
+	if err := q.k.c.tasks.AwaitCleanups(ctx, q.group()); err != nil {
+		return nil, standing{}, q.k.c.forCaller(ctx, store.Expired(ctx, "earlier candidates of this client to leave their queues"))
 	}
 	key, sent := q.newKey(), time.Now()
 	put := store.Command{Op: store.Put, Key: key, Value: value, TTL: ttl, Enqueue: true}
@@ -241,7 +264,7 @@ func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*q
 	r, err := q.k.Write(ctx, put, Create(), In(q.session))
 	if err != nil {
 		if store.AsError(err).MaybeApplied() {
-			q.cleanUp(ctx, ttl, func(ctx context.Context) { q.withdraw(ctx, key) })
+			q.cleanUp(ctx, ttl, func(ctx context.Context) { q.withdraw(ctx, key, ttl) })
 		}
 		return nil, standing{}, err
 	}
@@ -273,13 +296,18 @@ func (q queue) grantFirst(ctx context.Context, ttl time.Duration) (*Lease, error
 
 // withdraw deletes the key of a put whose outcome is unknown. The delete may overtake the put, so if it
 // finds no key, it is repeated after a pause.
-func (q queue) withdraw(ctx context.Context, key string) {
-	r, err := q.k.Delete(ctx, key, In(q.k.c.NewSession()))
-	if err == nil && r.Found {
+func (q queue) withdraw(ctx context.Context, key string, ttl time.Duration) {
+	found := false
+	remove := func(ctx context.Context) error {
+		r, err := q.k.Delete(ctx, key, In(q.k.c.NewSession()))
+		found = err == nil && r.Found
+		return err
+	}
+	if err := q.k.c.persist(ctx, ttl, remove); err != nil || found {
 		return
 	}
 	_ = q.k.c.pause(ctx, latePutWait) // Close shortens the pause, and waits for the delete
-	_, _ = q.k.Delete(ctx, key, In(q.k.c.NewSession()))
+	_ = q.k.c.persist(ctx, ttl, remove)
 }
 
 // startUpkeep starts the goroutines that keep the place and notice its loss.
@@ -346,14 +374,14 @@ func (s *queuePlace) await(ctx context.Context, at standing) error {
 			return lost
 		}
 		wait = backoff(wait)
-		if !store.AsError(err).Retryable() && store.AsError(err).Code != store.Compacted || s.k.c.pause(ctx, wait) != nil {
+		if (!store.AsError(err).Retryable() && store.AsError(err).Code != store.Compacted) || s.k.c.pause(ctx, wait) != nil {
 			return err
 		}
 	}
 }
 
 // advance waits until the key ahead is gone, if that key is known, and returns the position afterwards. The
-// queue must be read again, because the candidate ahead may have left before its turn.
+// position must be read again, because the candidate ahead may have left before its turn.
 func (s *queuePlace) advance(ctx context.Context, at standing) (standing, error) {
 	if !at.known() {
 		return s.locate(ctx, Strong)
@@ -376,11 +404,12 @@ func (s *queuePlace) checkHeld() error {
 	}
 }
 
-// locate reads the position of the place. It returns an error if its key is gone.
+// locate reads the position of the place. It returns an error if its key is gone. A node responds with two keys,
+// or with the whole queue if it runs an earlier release.
 func (s *queuePlace) locate(ctx context.Context, level store.Level) (standing, error) {
 	var ahead store.Item
 	own := false
-	revision, err := s.each(ctx, store.Query{KeysOnly: true, Level: level}, func(item store.Item) {
+	revision, err := s.each(ctx, store.Query{KeysOnly: true, Level: level, Candidate: s.fence.Key}, func(item store.Item) {
 		own = own || item.Key == s.fence.Key
 		if item.Created < s.fence.Revision && item.Created > ahead.Created {
 			ahead = item
@@ -473,28 +502,52 @@ func (s *queuePlace) release(ctx context.Context) error {
 	return err
 }
 
-// abandon releases the place after an error, even if ctx has ended. If the group cannot be reached,
-// the place remains until its lease ends.
+// abandon releases the place after an error, even if ctx has ended.
 func (s *queuePlace) abandon(ctx context.Context) {
 	s.leave()
-	s.cleanUp(ctx, s.lease.TTL(), func(ctx context.Context) { _ = s.release(ctx) })
+	ttl := s.lease.TTL()
+	s.cleanUp(ctx, ttl, func(ctx context.Context) { _ = s.k.c.persist(ctx, ttl, s.release) })
 }
 
-// cleanUp calls remove in the background, with a context that outlives ctx by up to the TTL of the place. It
-// returns when remove has, or when ctx has ended.
+// cleanUp calls remove in the background, with a context that outlives ctx. It returns when remove has, when ctx has
+// ended, or after the time of one call. A closed client removes nothing.
 func (q queue) cleanUp(ctx context.Context, ttl time.Duration, remove func(context.Context)) {
-	gone := make(chan struct{})
-	started := q.k.c.tasks.TryGo(func() {
-		defer close(gone)
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(ttl, q.k.c.cfg.Timeout))
-		defer cancel()
-		remove(ctx)
-	})
-	if !started {
-		return
-	}
+	gone := q.k.c.tasks.GoCleanup(q.group(), func() { remove(context.WithoutCancel(ctx)) })
 	select {
 	case <-gone:
 	case <-ctx.Done():
+	case <-time.After(min(ttl, q.k.c.cfg.Timeout)):
 	}
+}
+
+// group returns the group of the queue, or the zero value if the client does not know the keyspace yet.
+func (q queue) group() store.GroupID {
+	ks, known := q.k.c.router.Topology().Keyspace(q.k.name)
+	if !known {
+		return store.GroupID{}
+	}
+	return ks.Group(q.prefix)
+}
+
+// persist repeats a call that removes a place until it succeeds or cannot succeed. It gives up after the TTL, when the
+// place expires anyway. Close waits for the first call, and cancels later ones, so an outage does not delay it.
+func (c *Client) persist(ctx context.Context, ttl time.Duration, remove func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, ttl)
+	defer cancel()
+	try := func(ctx context.Context) error {
+		ctx, cancel := deadline.WithSoft(ctx, c.cfg.Timeout)
+		defer cancel()
+		return remove(ctx)
+	}
+	err := try(ctx)
+	ctx, stop := c.whileOpen(ctx)
+	defer stop()
+	for wait := time.Duration(0); err != nil && (store.AsError(err).Retryable() || errors.Is(err, store.SessionExpired)); {
+		wait = backoff(wait)
+		if c.pause(ctx, max(wait, store.AsError(err).RetryAfter)) != nil {
+			break
+		}
+		err = try(ctx)
+	}
+	return err
 }

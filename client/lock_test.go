@@ -212,16 +212,20 @@ func TestWaiterThatLeavesDoesNotPassOnTheLock(t *testing.T) {
 	})
 }
 
-// With so many keys the answer to the put does not name the key ahead, as at nodes of earlier releases.
+// With so many keys the node responds as one of an earlier release: with the whole queue, and without the key ahead.
 func TestLockReadsTheQueueIfTheNodeDoesNotTell(t *testing.T) {
+	linktest.Large(t)
 	whole(t, 1, func(t *testing.T, _ *localcluster.Memory, ks *client.Keyspace) {
-		var nested store.Txn
-		for i := range store.MaxPage {
-			nested.Then = append(nested.Then, store.Step{Op: store.Put, Key: fmt.Sprint("lock/{job}/nested/", i)})
+		for page := range 9 {
+			var nested store.Txn
+			for i := range store.MaxPage {
+				nested.Then = append(nested.Then, store.Step{Op: store.Put, Key: fmt.Sprintf("lock/{job}/0/%d/%0900d", page, i)})
+			}
+			must(t, errOf(ks.Write(t.Context(), store.Command{Op: store.Transact, Txn: &nested})))
 		}
-		must(t, errOf(ks.Write(t.Context(), store.Command{Op: store.Transact, Txn: &nested})))
 		first, err := ks.TryLock(t.Context(), "job", time.Minute)
 		must(t, err)
+		wantCode(t, errOf(ks.TryLock(t.Context(), "job", time.Minute)), store.Conflict)
 		wantCode(t, errOf(ks.Lock(within(t, time.Second), "job", time.Minute)), store.Unavailable)
 		must(t, first.Unlock(t.Context()))
 		must(t, errOf(ks.Lock(within(t, time.Second), "job", time.Minute)))

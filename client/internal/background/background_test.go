@@ -1,8 +1,13 @@
 package background
 
 import (
+	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/dialkv/dialkv/store"
 )
 
 func TestCloseEndsLoopsAndLetsTasksFinish(t *testing.T) {
@@ -31,13 +36,45 @@ func TestClosedGroupStartsNothing(t *testing.T) {
 	g.WaitAll()
 }
 
-func TestTasksAreLimited(t *testing.T) {
-	g := New(t.Context())
-	for i := range maxTasks + 1 {
-		if started := g.TryGo(func() { <-g.Context().Done() }); started != (i < maxTasks) {
-			t.Errorf("task %d: started is %v", i, started)
+func TestCleanupsAreNeverRefusedAndDelayOnlyTheirGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, down, up := New(t.Context()), store.GroupID{Keyspace: 1}, store.GroupID{Keyspace: 2}
+		await := func(in store.GroupID) error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			return g.AwaitCleanups(ctx, in)
 		}
-	}
-	g.Close()
-	g.WaitAll()
+		finish := make(chan struct{})
+		start := func(n int) {
+			for range n {
+				g.GoCleanup(down, func() { <-finish })
+			}
+		}
+		start(maxCleanups - 1)
+		if err := await(down); err != nil {
+			t.Errorf("below the limit: %v", err)
+		}
+		start(1)
+		if await(down) == nil {
+			t.Error("nothing waits at the limit")
+		}
+		start(maxCleanups)
+		if await(up) != nil || !g.TryGo(func() {}) {
+			t.Error("the clean-ups of one group hold up other work")
+		}
+		go func() {
+			for range 2 * maxCleanups {
+				finish <- struct{}{}
+			}
+		}()
+		if err := await(down); err != nil {
+			t.Errorf("after the clean-ups: %v", err)
+		}
+		g.Close()
+		<-g.GoCleanup(down, func() { t.Error("a clean-up runs after Close") })
+		g.WaitAll()
+		if len(g.cleanups) > 0 {
+			t.Errorf("clean-ups are still counted: %v", g.cleanups)
+		}
+	})
 }
