@@ -49,23 +49,37 @@ type transfersOption struct {
 	to *liveconn.Transfers
 }
 
+// OnDialed makes [Dial] pass each new connection to f, before gRPC uses it.
+func OnDialed(f func(*liveconn.Conn)) grpc.DialOption { return dialedOption{f: f} }
+
+type dialedOption struct {
+	grpc.EmptyDialOption
+	f func(*liveconn.Conn)
+}
+
 // Dial returns a connection to the named end. Each call that finds it not established connects
 // through dial, as [Connect] describes. It resolves no names, uses no proxy, and repeats no calls.
 // It closes a silent connection, and keeps a slow one: see package liveconn.
 func Dial(name string, dial func(ctx context.Context, name string) (net.Conn, error), also ...grpc.DialOption) (*grpc.ClientConn, error) {
-	transfers := new(liveconn.Transfers)
+	transfers, dialed := new(liveconn.Transfers), func(*liveconn.Conn) {}
 	for _, option := range also {
-		if o, ok := option.(transfersOption); ok {
+		switch o := option.(type) {
+		case transfersOption:
 			transfers = o.to
+		case dialedOption:
+			dialed = o.f
 		}
 	}
+	also = append([]grpc.DialOption{grpc.WithIdleTimeout(unused)}, also...) // the caller may override it
 	return grpc.NewClient("passthrough:///"+name, append(also,
 		grpc.WithContextDialer(func(ctx context.Context, name string) (net.Conn, error) {
 			raw, err := dial(ctx, name)
 			if err != nil {
 				return nil, err
 			}
-			return liveconn.Dialed(raw, liveconn.HTTP2, transfers), nil
+			conn := liveconn.Dialed(raw, liveconn.HTTP2, transfers)
+			dialed(conn)
+			return conn, nil
 		}),
 		grpc.WithNoProxy(),
 		// Encryption and access control are below, in the connections of dial.
@@ -77,7 +91,6 @@ func Dial(name string, dial func(ctx context.Context, name string) (net.Conn, er
 		grpc.WithDisableServiceConfig(),
 		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"`+onDemandName+`": {}}]}`),
 		grpc.WithDisableRetry(),
-		grpc.WithIdleTimeout(unused),
 		grpc.WithStaticStreamWindowSize(StreamWindow),
 		grpc.WithStaticConnWindowSize(ConnWindow),
 		grpc.WithConnectParams(grpc.ConnectParams{

@@ -26,8 +26,13 @@ type Member struct {
 	Cluster shard.Incarnation
 }
 
-// check returns a StrangerError unless the node that has answered is m.
-func (m Member) check(answered Member) error {
+// MemberOf returns the node that has sent a topology.
+func MemberOf(t *kvpb.TopologyResponse) Member {
+	return Member{t.GetNode(), shard.Incarnation{Cluster: t.GetCluster(), Epoch: t.GetEpoch()}}
+}
+
+// Check returns a StrangerError unless the node that has answered is m.
+func (m Member) Check(answered Member) error {
 	e := &store.Error{Code: store.Unavailable, Node: m.Node, Try: "stop the other node, or start " + m.Node + " at an address of its own"}
 	switch {
 	case m.Cluster.Cluster != "" && answered.Cluster != m.Cluster:
@@ -153,7 +158,8 @@ func (s *topologyStream) RecvMsg(m any) error {
 	err := s.ClientStream.RecvMsg(m)
 	t, isTopology := m.(*kvpb.TopologyResponse)
 	if at, ok := s.peer.LocalAddr.(memberAddr); ok && isTopology && err == nil {
-		at.conn.answered.Store(&Member{t.GetNode(), shard.Incarnation{Cluster: t.GetCluster(), Epoch: t.GetEpoch()}})
+		answered := MemberOf(t)
+		at.conn.answered.Store(&answered)
 	}
 	return err
 }
@@ -175,7 +181,7 @@ func (g *guard) GetRequestMetadata(ctx context.Context, _ ...string) (map[string
 		g.unnamed = true
 		return nil, Status(&store.Error{Code: store.Unavailable, Msg: "the connection was closed before a call could be sent"})
 	}
-	if g.stranger = g.expected().check(*answered); g.stranger != nil {
+	if g.stranger = g.expected().Check(*answered); g.stranger != nil {
 		_ = conn.Close() // the next call dials again, because the member may have a new address
 	}
 	return nil, g.stranger

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/sys/stall"
+	"github.com/dialkv/dialkv/store"
 )
 
 const (
@@ -28,6 +29,14 @@ const (
 	pauseFactor = 8
 	pauseMemory = 10 * time.Second
 	maxGrace    = 15 * time.Second
+
+	// MinBacklog is how long bytes must arrive without a gap between frames to count as a backlog.
+	MinBacklog = 50 * time.Millisecond
+	// backlogMemory is how long a backlog counts after such a gap. With TLS, gaps also appear within a backlog.
+	backlogMemory = 500 * time.Millisecond
+
+	// lapse is twice the interval at which gRPC pings an idle connection. A node closes one after 50 s of silence.
+	lapse = 20 * time.Second
 )
 
 // ErrSilent is returned by a connection that was closed because its ping got no response.
@@ -68,6 +77,12 @@ type Conn struct {
 	heardAt, frameAt time.Time
 	// receiptAt is when the last receipt was sent.
 	receiptAt time.Time
+	// gaplessAt is when the arrivals began that have all ended inside a frame. It is zero if the last one did not.
+	gaplessAt time.Time
+	// backlogEnd is when the last backlog ended.
+	backlogEnd time.Time
+	// lapsed is set when bytes arrive after a lapse, until Confirm is called.
+	lapsed bool
 	// watch is nil at the end that has accepted the connection.
 	watch *watch
 }
@@ -115,6 +130,43 @@ func (c *Conn) Blocked() time.Duration {
 	return 0
 }
 
+// Backlog returns for how long the peer has had more to send than the link has delivered. A response that it sends
+// now waits behind those bytes. Backlog returns 0 if that has lasted less than MinBacklog.
+func (c *Conn) Backlog() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var backlog time.Duration
+	if !c.gaplessAt.IsZero() {
+		backlog = time.Since(c.gaplessAt)
+	}
+	if !c.backlogEnd.IsZero() && time.Since(c.backlogEnd) < backlogMemory {
+		backlog = max(backlog, MinBacklog)
+	}
+	if backlog < MinBacklog {
+		return 0
+	}
+	return backlog
+}
+
+// Lapsed reports whether a gRPC connection has been silent for so long that its process must have been frozen. The
+// peer may have closed it meanwhile. Later bytes do not change the result, because they may have waited in a buffer.
+func (c *Conn) Lapsed() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.lapsedAt(time.Now())
+}
+
+func (c *Conn) lapsedAt(now time.Time) bool {
+	return c.lapsed || (!c.heardAt.IsZero() && store.Elapsed(c.heardAt, now) > lapse)
+}
+
+// Confirm ends a lapse. Call it when the peer has responded to a request that was sent after the lapse.
+func (c *Conn) Confirm() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lapsed = false
+}
+
 func (c *Conn) Read(b []byte) (int, error) {
 	c.pieces = 0
 	n, err := c.Conn.Read(b)
@@ -140,6 +192,8 @@ func (c *Conn) arrived(b []byte) {
 	if frame || !wasInside {
 		c.frameAt = now
 	}
+	c.lapsed = c.lapsedAt(now)
+	c.trackBacklog(now, b == nil || c.in.inside())
 	partial, resumed := c.pieces > 1 || c.in.seen > 0, c.pieces > 1 || wasInside
 	var pause time.Duration
 	if resumed && !c.heardAt.IsZero() {
@@ -165,6 +219,19 @@ func (c *Conn) arrived(b []byte) {
 		c.insert(c.in.receipt)
 	}
 	c.heardAt = now
+}
+
+// trackBacklog notes an arrival. more is set if it has ended inside a frame, or inside a TLS record.
+func (c *Conn) trackBacklog(now time.Time, more bool) {
+	switch {
+	case more && c.gaplessAt.IsZero():
+		c.gaplessAt = now
+	case !more && !c.gaplessAt.IsZero():
+		if now.Sub(c.gaplessAt) >= MinBacklog {
+			c.backlogEnd = now
+		}
+		c.gaplessAt = time.Time{}
+	}
 }
 
 // SendReceipt reports progress to the peer, for a request whose data is moving elsewhere.

@@ -98,3 +98,62 @@ func TestDialerClosesOnlyASilentConnection(t *testing.T) {
 		})
 	}
 }
+
+// dialedPipe returns a dialer's connection whose bytes are discarded, and a function that sends bytes to it.
+func dialedPipe(t *testing.T) (*Conn, func(string)) {
+	near, far := net.Pipe()
+	conn := Dialed(near, HTTP2, new(Transfers))
+	t.Cleanup(func() { _ = conn.Close() })
+	go func() { _, _ = io.Copy(io.Discard, far) }()
+	go func() { _, _ = io.Copy(io.Discard, conn) }()
+	return conn, func(s string) {
+		_, _ = io.WriteString(far, s)
+		synctest.Wait()
+	}
+}
+
+func TestBacklogIsTheTimeWithoutAGapBetweenFrames(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		conn, send := dialedPipe(t)
+		data := frame(0, 0, "0123456789")
+		head, tail := data[:12], data[12:]
+		for i, step := range []struct {
+			send       string
+			wait, want time.Duration
+		}{
+			{data, time.Second, 0},
+			{head, MinBacklog - 1, 0},
+			{tail, 0, 0},
+			{head, MinBacklog, MinBacklog},
+			{tail + head, MinBacklog, 2 * MinBacklog},
+			{tail, backlogMemory - 1, MinBacklog},
+			{data, 1, 0},
+		} {
+			send(step.send)
+			time.Sleep(step.wait)
+			if got := conn.Backlog(); got != step.want {
+				t.Errorf("step %d: got %v, want %v", i, got, step.want)
+			}
+		}
+	})
+}
+
+func TestLapseLastsUntilItIsConfirmed(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		conn, send := dialedPipe(t)
+		send(HTTP2.ping)
+		time.Sleep(lapse)
+		if conn.Lapsed() {
+			t.Error("it has lapsed early")
+		}
+		time.Sleep(1)
+		send(HTTP2.ping)
+		if !conn.Lapsed() {
+			t.Error("bytes that may have waited in a buffer have ended the lapse")
+		}
+		conn.Confirm()
+		if conn.Lapsed() {
+			t.Error("Confirm has not ended the lapse")
+		}
+	})
+}
