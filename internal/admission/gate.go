@@ -118,7 +118,8 @@ func (g *Gate) arrive(now time.Time, size int) Ticket {
 	if size == cautious && g.finishedAt.IsZero() {
 		t.cost = cautiousBytes
 	} else if size < 0 {
-		if t.cost = callBytes + g.usualSize; g.usualTime < horizon/5 {
+		t.cost = callBytes + g.usualSize
+		if g.usualTime < horizon/5 && !g.finishedAt.IsZero() {
 			t.Size = g.usualSize
 		}
 	}
