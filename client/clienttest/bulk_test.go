@@ -87,7 +87,7 @@ func TestSmallCallsPassBulkTraffic(t *testing.T) {
 						})
 					}
 					time.Sleep(3 * time.Second)
-					for range 30 {
+					for range 50 {
 						began := time.Now()
 						n.must(app.Put(t.Context(), "small", []byte("v")))
 						n.must(app.Get(t.Context(), "small"))
@@ -124,21 +124,108 @@ func bulkCall(ctx context.Context, app *client.Keyspace, op string, size int) (e
 	return err
 }
 
-func TestLargeGetsTakeOneRoundTripOnAFastLink(t *testing.T) {
-	clienttest.Bubble(t, func(t *testing.T) {
-		n := newRemoteNode(t, 100_000)
-		n.limit(0, 40*time.Millisecond)
+// The client learns nothing from the sizes that it has seen: every key is new to it, and small ones came first.
+func TestFloodOfUnexpectedlyLargeGetsCostsNoLock(t *testing.T) {
+	for _, at := range []string{"", "n1"} {
+		clienttest.Bubble(t, func(t *testing.T) {
+			const keys = 40
+			n := newRemoteNode(t, 1)
+			writer, app := n.open("", nil).Keyspace("app"), n.open(at, &n.rules).Keyspace("app")
+			for i := range keys {
+				n.must(writer.Put(t.Context(), fmt.Sprint(i), make([]byte, 100_000)))
+			}
+			lock, err := app.Lock(t.Context(), "job", 5*time.Second)
+			n.must(nil, err)
+			n.must(app.Get(t.Context(), "large"))
+			n.limit(32_000, 10*time.Millisecond)
+			time.Sleep(3 * time.Second)
+
+			ctx, stop := context.WithTimeout(t.Context(), time.Hour)
+			var load sync.WaitGroup
+			defer load.Wait()
+			defer stop()
+			for i := range keys {
+				load.Go(func() { _, _ = app.Get(ctx, fmt.Sprint(i)) })
+				time.Sleep(500 * time.Millisecond)
+				n.must(app.Put(t.Context(), "small", nil, client.WithTimeout(1500*time.Millisecond)))
+			}
+			select {
+			case <-lock.Lost():
+				t.Errorf("At %q: the lock was lost", at)
+			default:
+			}
+		})
+	}
+}
+
+// Each case begins with a new client that has only the first connection.
+func TestLargeCallsOfAFarClientTakeOneRoundTrip(t *testing.T) {
+	const roundTrip = 150 * time.Millisecond
+	for _, c := range []struct {
+		op            string
+		size, callers int
+	}{
+		{"get", 20_000, 1}, {"get", 200_000, 1}, {"put", 20_000, 1}, {"put", 200_000, 1},
+		{"scan", 20_000, 1}, {"txn", 20_000, 1},
+	} {
 		for _, at := range []string{"", "n1"} {
-			app := n.open(at, &n.rules).Keyspace("app")
-			for i := range 40 {
-				began := time.Now()
-				n.must(app.Get(t.Context(), "large"))
-				if took := time.Since(began); i > 1 && took > 100*time.Millisecond {
-					t.Fatalf("get %d with At=%q took %v", i, at, took)
+			t.Run(fmt.Sprint(c, at), func(t *testing.T) {
+				clienttest.Bubble(t, func(t *testing.T) {
+					n := newRemoteNode(t, c.size)
+					n.limit(0, roundTrip/2)
+					app := n.open(at, &n.rules).Keyspace("app").With(client.WithTimeout(5 * time.Second))
+					n.must(app.Put(t.Context(), "small", nil))
+					n.must(app.Read(t.Context(), store.Query{Prefix: "small", Limit: 1, KeysOnly: true}))
+					for round := range 8 {
+						began := time.Now()
+						var calls sync.WaitGroup
+						for range c.callers {
+							calls.Go(func() {
+								if err := bulkCall(t.Context(), app, c.op, c.size); err != nil {
+									t.Error(err)
+								}
+							})
+						}
+						n.must(app.Put(t.Context(), "small", nil))
+						calls.Wait()
+						if took := time.Since(began); took > roundTrip*5/4 {
+							t.Errorf("round %d took %v", round, took)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+// docs/regions.md states one round trip between the nodes for these reads.
+func TestGetTakesOneRoundTripBetweenNodesAtAnySize(t *testing.T) {
+	const roundTrip = 60 * time.Millisecond
+	for mode, level := range map[store.Mode]store.Level{store.CP: store.Strong, store.AP: store.Quorum} {
+		clienttest.Bubble(t, func(t *testing.T) {
+			c := clienttest.Start(t, clienttest.Config{Nodes: 3})
+			writer, entry := c.Create(clienttest.Keyspace{Name: "app", Mode: mode}), "n1"
+			c.Slow("*", roundTrip/2)
+			time.Sleep(10 * time.Second)
+			if mode == store.CP {
+				entry = c.Leader("app", "k")
+			}
+			readers := map[string]*client.Client{"direct": c.Client(), "At": c.At(entry)}
+			for _, size := range []int{10, 20_000, 10, 200_000} { // the value grows after each reader has seen it
+				if _, err := writer.Put(t.Context(), "k", make([]byte, size)); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(time.Second)
+				for name, reader := range readers {
+					began := time.Now()
+					item, err := reader.Keyspace("app").Get(t.Context(), "k", client.At(level))
+					if took := time.Since(began); err != nil || len(item.Value) != size || (size > 10 && took > roundTrip*5/4) {
+						t.Errorf("%v, %s: a get of %d bytes took %v: %v", mode, name, size, took, err)
+					}
 				}
 			}
-		}
-	})
+		})
+	}
 }
 
 func TestAbandonedResponseLeavesTheLink(t *testing.T) {

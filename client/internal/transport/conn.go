@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -28,26 +29,64 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Conn is a connection to a node, with the stream that its reads and writes share.
+// Conn is a connection to a node, with the stream that its reads and writes share. Other packages see only the first
+// connection to each node, which owns the extra ones.
 type Conn struct {
 	*grpc.ClientConn
-	Transfers *liveconn.Transfers // shared with bulk
+	Transfers *liveconn.Transfers // shared by the connections to the node
 
 	pool    *Pool
-	to      *atomic.Pointer[Endpoint] // the endpoint to dial
-	failure atomic.Pointer[error]     // of the last dial
+	to      *atomic.Pointer[Endpoint]     // the endpoint to dial
+	socket  atomic.Pointer[liveconn.Conn] // of the last dial that succeeded
+	failure atomic.Pointer[error]         // of the last dial
+	probing chan struct{}                 // held while the socket is probed
 
 	stream  atomic.Pointer[multiplex.Stream] // the last that was opened; nil before the first
-	opening chan struct{}                    // held while a stream is opened
+	opening chan struct{}                    // held while a stream is opened, or an extra connection is dialed
 	running sync.WaitGroup                   // the goroutines of streams
 
-	bulk       *Conn        // the second connection to the node, for large messages
-	calls      atomic.Int64 // reads and writes in progress on both connections
-	bulkFailed atomic.Bool  // the last call that needed bulk did not get it
+	// largeCalls counts the large calls in progress on this connection. It has not been zero since largeSince.
+	largeCalls atomic.Int64
+	largeSince atomic.Pointer[time.Time]
+
+	firstState
+	extraState
 }
 
-// Close closes both connections.
-func (cc *Conn) Close() error { return errors.Join(cc.ClientConn.Close(), cc.bulk.ClientConn.Close()) }
+// firstState has the fields that only the first connection to a node uses.
+type firstState struct {
+	// extras has the other connections to the node, once a call has needed them. Pool.extraOf sets them.
+	extras [roles]atomic.Pointer[Conn]
+	// calls counts the reads and writes in progress on all connections to the node.
+	calls atomic.Int64
+}
+
+// extraState has the fields that only an extra connection uses.
+type extraState struct {
+	extra bool
+	// verified is the last socket on which the node has named itself.
+	verified atomic.Pointer[liveconn.Conn]
+	// failedAt is when the last dial failed, or nil if it succeeded.
+	failedAt atomic.Pointer[time.Time]
+}
+
+// Close closes all connections to the node.
+func (cc *Conn) Close() (err error) {
+	for _, c := range cc.all() {
+		err = errors.Join(err, c.ClientConn.Close())
+	}
+	return err
+}
+
+// all returns cc and its extra connections.
+func (cc *Conn) all() (conns []*Conn) {
+	for r := range roles {
+		if c := cc.connAs(r); c != nil {
+			conns = append(conns, c)
+		}
+	}
+	return conns
+}
 
 // Invoke makes a unary call without the application's metadata.
 func (cc *Conn) Invoke(ctx context.Context, method string, request, response any, opts ...grpc.CallOption) error {
@@ -136,16 +175,6 @@ func (cc *Conn) forUnary(ctx context.Context, w *Wait, method string, request pr
 	return earlyDeadline{ctx, w.beforeRoundTrip(end)}
 }
 
-// maxShared is how many bytes of a write may go through the shared stream: as many as
-// the window of a stream has at first.
-const maxShared = 64 << 10
-
-// largePage reports whether a read asks for a page that is likely to be large. The first page of a list of keys,
-// as locks and watches read it, is small as a rule, and never larger than a value.
-func largePage(r *kvpb.ReadRequest) bool {
-	return r.GetLimit() > 0 && (!r.GetKeysOnly() || r.GetPage() != "")
-}
-
 var errStreamEnds = errors.New("the stream was closed as soon as it was opened")
 
 // send is exchange on this connection. Requests to the KV service share one stream, which costs less than a unary
@@ -196,7 +225,7 @@ func (cc *Conn) send(ctx context.Context, x *Exchange, alone bool) (Reach, error
 func (cc *Conn) exchangeAlone(ctx context.Context, w *Wait, method string, request proto.Message, response protocol.Message) (Reach, error) {
 	w.Err = nil
 	ctx, end := w.watched(ctx, cc.forUnary(ctx, w, method, request))
-	came, err := cc.Unary(ctx, method, request, response)
+	came, err := cc.unary(ctx, method, request, response)
 	ended := ctx.Err()
 	end()
 	switch {
@@ -214,6 +243,14 @@ func (cc *Conn) exchangeAlone(ctx context.Context, w *Wait, method string, reque
 // no stream can be opened, because the connection has just broken, it was not. It extends the soft
 // deadlines of ctx while the connection is busy with a transfer.
 func (cc *Conn) Unary(ctx context.Context, method string, request proto.Message, response protocol.Message) (Reach, error) {
+	if method == kvpb.KV_Topology_FullMethodName { // pings pass transfers, as other small calls do
+		cc = cc.connFor(ctx, small, new(Wait))
+	}
+	return cc.unary(ctx, method, request, response)
+}
+
+// unary is Unary on this connection.
+func (cc *Conn) unary(ctx context.Context, method string, request proto.Message, response protocol.Message) (Reach, error) {
 	if err := protocol.CheckSize(request); err != nil {
 		return Unsent, err
 	}

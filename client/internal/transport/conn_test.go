@@ -398,8 +398,10 @@ func TestWhatIsLargeGoesAlone(t *testing.T) {
 		if came, err := l.Conn.exchange(t.Context(), &Exchange{Request: r, Response: &kvpb.ReadResponse{}}); came != Answered || err != nil {
 			t.Errorf("a scan: %v, %v", came, err)
 		}
-		if l.stream.Load() != nil {
-			t.Error("they went by the shared stream")
+		for _, cc := range l.all() {
+			if cc.stream.Load() != nil {
+				t.Error("they went by a shared stream")
+			}
 		}
 		l.wantAnswer()
 		if l.stream.Load() == nil {
@@ -450,25 +452,3 @@ type unsigned struct{ rpc.Sessions }
 func (unsigned) CheckMark(token.Mark) error { return nil }
 
 func (unsigned) Sign(store.GroupID, store.Entry, token.Entries, token.Token) []byte { return nil }
-
-func TestLargeCallsUseTheFirstConnectionIfThereIsNoSecond(t *testing.T) {
-	onLine(t, func(t *testing.T, l *line) {
-		l.conns.cfg.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
-			<-ctx.Done()
-			return nil, ctx.Err()
-		}
-		l.node.value = make([]byte, 100_000)
-		began := time.Now()
-		for range 3 {
-			if _, r, err := l.get(t.Context()); err != nil || len(r.GetItems()) != 1 {
-				t.Fatal(err, r.GetError())
-			}
-			if _, r, err := l.put(t.Context(), l.node.value); err != nil || r.GetError() != nil {
-				t.Fatal(err, r.GetError())
-			}
-		}
-		if took := time.Since(began); took != dialWait {
-			t.Errorf("the calls waited %v for the dial, want %v", took, dialWait)
-		}
-	})
-}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -70,38 +71,54 @@ func (p *Pool) get(e Endpoint) (*Conn, error) {
 		return cc, nil
 	}
 	cc := &Conn{Transfers: new(liveconn.Transfers), to: new(atomic.Pointer[Endpoint])}
-	cc.bulk = &Conn{Transfers: cc.Transfers, to: cc.to}
 	cc.to.Store(&e)
-	if err := cmp.Or(p.prepare(cc, e), p.prepare(cc.bulk, e)); err != nil {
+	if err := p.prepare(cc); err != nil {
 		return nil, &store.Error{Code: store.Invalid, Msg: "the address " + e.String() + " cannot be dialled", Cause: err}
 	}
 	p.open[e] = cc
 	return cc, nil
 }
 
+// extraOf returns the connection with a role beside cc, which it sets up if necessary. It returns nil if cc has
+// left the pool.
+func (p *Pool) extraOf(cc *Conn, r role) *Conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.open[*cc.to.Load()] != cc {
+		return nil
+	}
+	if cc.extras[r].Load() == nil {
+		extra := &Conn{Transfers: cc.Transfers, to: cc.to, extraState: extraState{extra: true}}
+		if p.prepare(extra, grpc.WithIdleTimeout(extraIdle)) == nil {
+			cc.extras[r].Store(extra)
+		}
+	}
+	return cc.extras[r].Load()
+}
+
 // prepare sets up a connection, which is dialled by its first call.
-func (p *Pool) prepare(cc *Conn, e Endpoint) (err error) {
-	cc.pool, cc.opening = p, make(chan struct{}, 1)
-	cc.ClientConn, err = protocol.DialMember(e.String(), p.memberOf(cc, e.Seed), func(ctx context.Context, _ string) (net.Conn, error) {
+func (p *Pool) prepare(cc *Conn, opts ...grpc.DialOption) (err error) {
+	cc.pool, cc.opening, cc.probing = p, make(chan struct{}, 1), make(chan struct{}, 1)
+	opts = append(opts, protocol.WithToken(p.cfg.Token), protocol.WithIncarnation(p.cfg.Cluster),
+		protocol.WithTransfers(cc.Transfers), protocol.OnDialed(cc.socket.Store))
+	cc.ClientConn, err = protocol.DialMember(cc.to.Load().String(), p.memberOf(cc), func(ctx context.Context, _ string) (net.Conn, error) {
 		raw, err := p.connect(ctx, *cc.to.Load())
 		cc.failure.Store(&err)
 		if err != nil {
 			return nil, err
 		}
 		return wire{raw, cc}, nil
-	}, protocol.WithToken(p.cfg.Token), protocol.WithIncarnation(p.cfg.Cluster), protocol.WithTransfers(cc.Transfers))
+	}, opts...)
 	return err
 }
 
-// memberOf returns for whom the calls of a connection are meant. Requests of the KV service need no check: they
-// name their cluster and group, and any node may serve or redirect them. The exception is a bulk connection
-// beside one to a seed with another address: the address of the node may lead elsewhere from here.
-func (p *Pool) memberOf(cc *Conn, seed string) protocol.MemberConfig {
+// memberOf returns for whom the calls of a connection are meant. Requests of the KV service need no check on the
+// first connection: they name their cluster and group, and any node may serve or redirect them.
+func (p *Pool) memberOf(cc *Conn) protocol.MemberConfig {
 	return protocol.MemberConfig{
-		Expected: func() protocol.Member { return protocol.Member{Node: cc.to.Load().Node, Cluster: p.cfg.Cluster()} },
+		Expected: cc.member,
 		Unchecked: func(method string) bool {
-			untried := cc.bulk == nil && seed != "" && seed != p.cfg.Addr(cc.to.Load().Node)
-			return p.cfg.Cluster == nil || !untried && strings.HasPrefix(method, "/"+kvpb.KV_ServiceDesc.ServiceName+"/")
+			return p.cfg.Cluster == nil || (!cc.extra && strings.HasPrefix(method, "/"+kvpb.KV_ServiceDesc.ServiceName+"/"))
 		},
 	}
 }
@@ -236,7 +253,7 @@ func (p *Pool) Ready(ctx context.Context, e Endpoint) (*Conn, error) {
 		return nil, err
 	}
 	defer deadline.ExtendWhile(ctx, func(time.Time) bool { return p.resolving(e) })()
-	switch cause := protocol.Connect(ctx, cc.ClientConn); {
+	switch cause := cc.establish(ctx); {
 	case errors.Is(cause, protocol.ErrDialFailed):
 		return nil, cc.Unreachable(ErrNoNode) // or the error of the dial, if that has failed
 	case cause != nil:
@@ -245,12 +262,12 @@ func (p *Pool) Ready(ctx context.Context, e Endpoint) (*Conn, error) {
 	return cc, nil
 }
 
-// established returns the connection if it is established now, or nil.
+// established returns the connection if it is usable now, or nil.
 func (p *Pool) established(e Endpoint) *Conn {
 	p.mu.Lock()
 	cc := p.open[e]
 	p.mu.Unlock()
-	if cc == nil || cc.GetState() != connectivity.Ready {
+	if !cc.usable() {
 		return nil
 	}
 	return cc
@@ -264,8 +281,8 @@ func (p *Pool) Close() {
 	p.mu.Unlock()
 	for _, cc := range open {
 		_ = cc.Close() // fails only if it was closed before
-		for _, cc := range []*Conn{cc, cc.bulk} {
-			cc.opening <- struct{}{} // waits for a caller that is opening a stream; no other can follow
+		for _, cc := range cc.all() {
+			cc.opening <- struct{}{} // waits for a dial, or a caller that is opening a stream; no other can follow
 			cc.running.Wait()
 			<-cc.opening
 		}

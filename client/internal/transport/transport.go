@@ -2,8 +2,8 @@
 // chooses nodes nor repeats requests.
 //
 // A [Transport] is one of three. [Pool] sends small requests on a stream that each connection shares,
-// and large ones on a second connection. [Local] calls the node in whose process the client runs. [Front] hands
-// requests to the client inside a node.
+// and dials more connections so that they can pass large ones. [Local] calls the node in whose process the client
+// runs. [Front] hands requests to the client inside a node.
 package transport
 
 import (
@@ -34,12 +34,26 @@ type Exchange struct {
 	Response Response
 	Send     func(ctx context.Context, cc *Conn) (Reach, error)
 	Wait     Wait
-	Expected int    // the likely size of the response to a get
+	Expected int    // the likely size of the response to a get; negative if it is unknown
 	service  string // that gets the Request; KV if empty
 
 	// RoundTrip sets these. The caller clears them before it uses the exchange again.
 	Conn  *Conn // nil before there is one, and for the node in this process
 	Reach Reach
+}
+
+// CanRepeat reports whether an exchange that has returned err lost its connection, and may be repeated on a new one.
+// That excludes a write that may have arrived.
+func (x *Exchange) CanRepeat(err error) bool {
+	e := store.AsError(err)
+	if e == nil || x.Conn == nil || x.Wait.Err != nil { // it succeeded, a dial failed, or its time is over
+		return false
+	}
+	if x.Reach == Unsent {
+		return e.Code == store.Unavailable
+	}
+	_, isWrite := x.Request.(*kvpb.WriteRequest)
+	return x.Reach == Unanswered && !isWrite && e.Code == store.Unknown
 }
 
 // Response is the answer to a request.
