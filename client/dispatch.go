@@ -130,9 +130,11 @@ func (p pinned) admittedTrip(ctx context.Context, x *transport.Exchange, l lane,
 	return ticket, p.roundTrip(ctx, x)
 }
 
-// roundTrip makes the attempt. If the address of the node is unknown, it first fetches the topology.
+// roundTrip makes the attempt. If the address of the node is unknown, it first fetches the topology. If the
+// connection breaks, it repeats the request on a new one, unless that is a write that may have arrived.
 func (p pinned) roundTrip(ctx context.Context, x *transport.Exchange) error {
-	if x.Node = p.node; p.c.router.Addr(p.node) == "" {
+	x.Node = p.node
+	if p.c.router.Addr(p.node) == "" {
 		if err := p.c.contact(ctx, ""); err != nil {
 			return err
 		}
@@ -143,6 +145,11 @@ func (p pinned) roundTrip(ctx context.Context, x *transport.Exchange) error {
 	node, began := p.c.router.Node(p.node), time.Now()
 	x.Wait.RoundTrip = node.RoundTrip()
 	err := p.c.transport.RoundTrip(ctx, x)
+	const repeats = 2 // an extra connection and the first one may both be broken
+	for i := 0; i < repeats && x.CanRepeat(err); i++ {
+		x.Conn, x.Reach = nil, transport.Unsent
+		err = p.c.transport.RoundTrip(ctx, x)
+	}
 	if err == nil {
 		node.LimitRoundTrip(time.Since(began))
 		if x.Wait.InTransit() {
