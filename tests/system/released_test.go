@@ -28,19 +28,27 @@ import (
 
 // The commits that count as released. tools/compat has the same list.
 const (
-	firstRelease  = "31c890a"
-	secondRelease = "bb42c55"
-	thirdRelease  = "985fcee3"
-	fourthRelease = "27080a60"
-	fifthRelease  = "90affe61"
-	sixthRelease  = "c7b9f921"
+	firstRelease   = "31c890a"
+	secondRelease  = "bb42c55"
+	thirdRelease   = "985fcee3"
+	fourthRelease  = "27080a60"
+	fifthRelease   = "90affe61"
+	sixthRelease   = "c7b9f921"
+	seventhRelease = "c59d02ff"
 )
 
-var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease}
+var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease}
 
 // knowsNewestVersion reports whether a kvctl of releasedKvctl knows the newest cluster version of this build.
 func knowsNewestVersion(released string) bool {
-	return clusterversion.Newest == 5 && strings.Contains(released, "release-"+sixthRelease)
+	return clusterversion.Newest == 6 && isSince(released, seventhRelease)
+}
+
+// isSince reports whether a kvctl of releasedKvctl belongs to the release oldest or to a later one.
+func isSince(released, oldest string) bool {
+	return slices.ContainsFunc(releases[slices.Index(releases, oldest):], func(release string) bool {
+		return strings.Contains(released, "release-"+release)
+	})
 }
 
 // withEachRelease runs a long test once with the kvctl of each release.

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -60,7 +59,7 @@ func upgradeCountersAndSets(t *testing.T, released string) {
 		run(released, "incr", "likes/k", strconv.Itoa(delta), "--at", step.node)
 		run(released, "set", "add", "tags/k", members[i], "--at", step.node)
 	}
-	foldsAlready := strings.Contains(released, "release-"+sixthRelease) // its clusters have version 5
+	foldsAlready := isSince(released, sixthRelease) // Its clusters have version 5 or higher.
 	if n := sumsOf(t, c); n < len(steps) && !foldsAlready {
 		t.Errorf("the counter has %d sums after %d starts, although the upgrade is not finished", n, len(steps))
 	}
