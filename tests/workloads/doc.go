@@ -5,6 +5,6 @@
 // The package must compile with every release since c7b9f921, so it uses only the API of client, clienttest and store
 // that this release has. The exception is Cluster.SlowDisk, which compat adds to it.
 //
-// A workload depends on its seed alone. A cluster also depends on the order of goroutines, which decides who leads.
+// A workload depends on its seed alone. A cluster also depends on the order of goroutines, which decides the elections.
 // So a workload names nodes by their role, and the roles are looked up when it runs.
 package workloads

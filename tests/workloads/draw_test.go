@@ -38,14 +38,17 @@ func draw(seed uint64) workload {
 	}
 	streams := max(len(w.clients), pick(r, 1, 1, 2, 3))
 	for i := range streams {
-		s := w.drawCalls(r)
+		s := w.drawStream(r)
 		s.client = i % len(w.clients)
-		w.drawArrivals(r, &s)
+		if s.op == opWatch && w.cluster.mode == store.CP && w.clients[s.client] == direct {
+			// A direct client chooses a replica at random, and a watch opens much faster at the leader.
+			w.clients[s.client] = pick(r, atLeader, atFollower)
+		}
 		s.shrink(cpuBudget / time.Duration(streams))
 		w.streams = append(w.streams, s)
 	}
 	for i := range w.streams {
-		w.drawTimeout(r, &w.streams[i])
+		w.drawTimeout(r, i)
 	}
 	if w.incident.kind == shortDeadlines {
 		w.incident.timeout = w.cluster.commitTime() * time.Duration(pick(r, 50, 100, 120, 150)) / 100
@@ -90,7 +93,7 @@ func drawIncident(r *rand.Rand) incident {
 func (w *workload) drawOutage(r *rand.Rand) {
 	w.outage = outage{
 		kind: pick(r, noMajority, noMajority, deadReplica, slowReplica),
-		puts: pick(r, 20, 100, 300),
+		puts: pick(r, 30, 300, 600),
 		size: pick(r, 10, 10, 2000),
 	}
 	c := &w.cluster
@@ -106,13 +109,26 @@ func (w *workload) drawOutage(r *rand.Rand) {
 	}
 }
 
-// drawCalls returns a stream that has a kind of call and sizes.
-func (w *workload) drawCalls(r *rand.Rand) stream {
+// drawStream returns a stream without a timeout. The calls of an incident are puts, so what it leaves behind
+// shows best in a burst of puts.
+func (w *workload) drawStream(r *rand.Rand) stream {
+	if w.incident.kind != "" && len(w.streams) == 0 && chance(r, 40) {
+		s := drawCalls(r, opPut)
+		w.drawArrivals(r, &s, bursts)
+		return s
+	}
 	ops := []op{opPut, opPut, opPut, opPut, opPut, opPut, opBatch, opBatch, opGet, opGet, opGet, opGetMulti, opScan, opDelete, opUpdate, opWatch}
 	if w.cluster.mode == store.CP {
 		ops = append(ops, opTxn, pick(r, opLock, opSharedLock))
 	}
-	s := stream{op: pick(r, ops...), width: 1}
+	s := drawCalls(r, pick(r, ops...))
+	w.drawArrivals(r, &s, pick(r, bursts, bursts, steady, steady, pool))
+	return s
+}
+
+// drawCalls returns a stream that has only a kind of call, its sizes and its level.
+func drawCalls(r *rand.Rand, kind op) stream {
+	s := stream{op: kind, width: 1}
 	switch s.op {
 	case opDelete, opWatch, opLock, opSharedLock:
 		return s
@@ -138,18 +154,27 @@ func (w *workload) drawCalls(r *rand.Rand) stream {
 	return s
 }
 
+// arrivals is a pattern in which calls arrive.
+type arrivals int
+
+const (
+	bursts arrivals = iota
+	steady
+	pool
+)
+
 // drawArrivals draws when the calls of a stream are made.
-func (w *workload) drawArrivals(r *rand.Rand, s *stream) {
+func (w *workload) drawArrivals(r *rand.Rand, s *stream, pattern arrivals) {
 	s.rounds, s.callsPerWorker = pick(r, 1, 1, 2), 1
 	s.gap = pick(r, 200*ms, time.Second, time.Second, 3*time.Second, 3*time.Second, 3*time.Second, 6*time.Second, 20*time.Second)
-	switch n := r.IntN(100); {
+	switch {
 	case s.op == opSharedLock:
 		s.workers = pick(r, 2, 5, 12)
 		s.callsPerWorker = 2
-	case n < 40:
+	case pattern == bursts:
 		s.rounds = pick(r, 1, 2, 3, 5)
-		s.workers = pick(r, 10, 40, 40, 100, 200, 1000)
-	case n < 75:
+		s.workers = pick(r, 10, 40, 40, 100, 400, 1000)
+	case pattern == steady:
 		rate := pick(r, 10, 50, 50, 200, 400, 1000)
 		s.interval = time.Second / time.Duration(rate)
 		s.poisson = chance(r, 50)
@@ -163,16 +188,21 @@ func (w *workload) drawArrivals(r *rand.Rand, s *stream) {
 	}
 }
 
-// drawTimeout draws a timeout that is likely to be more than twice the latency of the slowest call.
-func (w *workload) drawTimeout(r *rand.Rand, s *stream) {
+// drawTimeout draws a timeout for the ith stream that is likely to be more than twice the latency of its slowest
+// call. Only the first stream gets close to that, because each one that does may make the workload too demanding.
+func (w *workload) drawTimeout(r *rand.Rand, i int) {
+	s := &w.streams[i]
 	least := 2 * w.slowestCall(*s)
+	if i > 0 {
+		least *= 2
+	}
 	s.byContext = chance(r, 40)
 	switch n := r.IntN(100); {
-	case s.op == opSharedLock || n < 8:
+	case s.op == opSharedLock || n < 6:
 		s.timeout = time.Minute
-	case n < 33 && least < defaultTimeout:
+	case n < 30 && least < defaultTimeout:
 		s.timeout = 0
 	default:
-		s.timeout = (least * time.Duration(pick(r, 100, 100, 100, 120, 150, 200, 400)) / 100).Truncate(ms) + ms
+		s.timeout = (least * time.Duration(pick(r, 100, 100, 120, 120, 150, 200, 400)) / 100).Truncate(ms) + ms
 	}
 }

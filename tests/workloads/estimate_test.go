@@ -78,6 +78,19 @@ func (c cluster) commitTime() time.Duration {
 	return c.clientTrip() + c.quorumTrip() + 2*c.sync
 }
 
+// inProgress estimates the highest number of keys and of bytes in the calls that are in progress at one time.
+func (w *workload) inProgress() (keys, bytes int) {
+	for _, s := range w.streams {
+		calls := s.workers
+		if s.interval > 0 {
+			calls = min(calls, 1+int(w.cluster.commitTime()/s.interval))
+		}
+		keys += calls * s.width
+		bytes += calls*s.width*s.sizes.mean() + s.sizes.large
+	}
+	return keys, bytes
+}
+
 // slowestCall estimates the highest latency in a stream.
 func (w *workload) slowestCall(s stream) time.Duration {
 	c := w.cluster
@@ -86,21 +99,30 @@ func (w *workload) slowestCall(s stream) time.Duration {
 		entry = c.nodeTrip()
 	}
 	write := entry + c.commitTime() + 2*c.sync
-	read := entry + c.clientTrip()
+	read := entry + c.clientTrip()*5/4
 	if s.level == store.Quorum || (s.level == store.LevelDefault && c.mode == store.CP) {
-		read += 2 * c.quorumTrip()
+		read += c.quorumTrip()
 	}
 	latency := write
 	switch s.op {
-	case opGet, opGetMulti, opScan, opWatch:
+	case opGet, opGetMulti, opScan:
 		latency = read
+	case opWatch:
+		latency = 2 * read
 	case opUpdate:
 		latency = read + write
 	case opLock:
-		latency = 4 * write
+		latency = 3 * write
 	}
+	// Calls queue for flow control, and for their turn in a message.
+	keys, bytes := w.inProgress()
+	percent := 105 + keys/6
+	if bytes > 50_000 {
+		percent += min(50+bytes/8000, 250)
+	}
+	latency = latency * time.Duration(percent) / 100
 	if w.cold || w.incident.movesLeaders() {
-		latency += 2*c.commitTime() + 3*c.clientTrip()
+		latency += c.commitTime() + 3*c.clientTrip() // The client connects to the leader and opens a write session.
 	}
-	return latency
+	return max(latency, 5*ms)
 }

@@ -165,6 +165,8 @@ func (r *runner) runStreams(rounds int) []streamResult {
 	var streams sync.WaitGroup
 	for i, c := range callers {
 		streams.Go(func() {
+			// If the streams started at the same instant, the order of goroutines would decide which one queues.
+			time.Sleep(time.Duration(i) * r.cluster.commitTime() / 2)
 			results[i] = c.run(r.t.Context(), rand.New(rand.NewPCG(r.seed, uint64(i+1))))
 			results[i].Stream = r.describe(c.stream)
 		})
@@ -244,8 +246,7 @@ func (r *runner) startOutageLoad() (wait func()) {
 		puts.Go(func() {
 			time.Sleep(3 * time.Second * time.Duration(n) / time.Duration(o.puts))
 			key := fmt.Sprintf("%soutage/%d", tags[n%len(tags)], n)
-			// A session that has a write of an affected group would tie the other groups to the outage.
-			_, _ = r.handles[n%len(r.handles)].Put(r.t.Context(), key, zeros[:o.size], client.In(r.bed.Client().NewSession()))
+			_, _ = r.handles[n%len(r.handles)].Put(r.t.Context(), key, zeros[:o.size])
 		})
 	}
 	time.Sleep(time.Second)

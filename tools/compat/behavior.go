@@ -13,10 +13,6 @@ import (
 // oldestWithWorkloads is the oldest release with which the workloads compile.
 const oldestWithWorkloads release = "c7b9f921e3f1e79548a845c5b9d1b127334c12f4"
 
-// confirmationRuns is how often both builds run a workload that seems harmed. Runs of one workload differ, because
-// the order of goroutines does.
-const confirmationRuns = 3
-
 // behaviorFlags are the flags of the command behavior.
 type behaviorFlags struct {
 	first, count uint64
@@ -111,8 +107,7 @@ type comparison struct {
 // check compares the builds on one workload, and prints any harm.
 func (c *comparison) check(ctx context.Context, seed uint64) error {
 	var before, after []outcome
-	found := unharmed
-	for n := range confirmationRuns {
+	for n := 0; needsAnotherRun(before, after); n++ {
 		run, err := c.baseline.run(ctx, seed, n)
 		if err != nil {
 			return err
@@ -125,11 +120,8 @@ func (c *comparison) check(ctx context.Context, seed uint64) error {
 			}
 			after = append(after, run)
 		}
-		found = judgeRuns(before, after)
-		if found == demanding || (found == unharmed && n == 0) {
-			break
-		}
 	}
+	found := judgeRuns(before, after)
 	c.counts[found]++
 	c.report(seed, found, before, after)
 	return nil
@@ -143,8 +135,8 @@ func (c *comparison) report(seed uint64, found verdict, before, after []outcome)
 		failed := slices.DeleteFunc(slices.Clone(after), outcome.succeeded)
 		fmt.Printf("FAILING seed %d against %s, in %d of %d runs: %s: %s\n", seed, c.baseline, len(failed), len(after), last.Workload, failed[0].failure())
 	case found == slower:
-		fmt.Printf("SLOWER seed %d against %s, mean latency %v instead of %v: %s: %s\n", seed, c.baseline,
-			rounded(medianLatency(after)), rounded(medianLatency(before)), last.Workload, after[0].mostDelayed(last))
+		fmt.Printf("SLOWER seed %d against %s, mean latency %v instead of %v in %d runs: %s: %s\n", seed, c.baseline,
+			rounded(meanLatency(after...)), rounded(meanLatency(before...)), len(after), last.Workload, after[0].mostDelayed(last))
 	case last.Aborted != "":
 		fmt.Printf("skipped seed %d, because it aborts on %s: %s\n", seed, c.baseline, last.Aborted)
 	case c.verbose && found == demanding:

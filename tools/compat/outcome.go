@@ -45,10 +45,42 @@ func judgeRuns(before, after []outcome) verdict {
 		return demanding
 	case !all(after, outcome.succeeded):
 		return failing
-	case 4*medianLatency(after) > 5*medianLatency(before):
+	case isSlower(meanLatency(before...), meanLatency(after...)):
 		return slower
 	}
 	return unharmed
+}
+
+// isSlower reports whether after is more than a quarter above before.
+func isSlower(before, after time.Duration) bool { return 4*after > 5*before }
+
+// Runs of one workload differ, because the order of goroutines does. A workload that seems harmed therefore runs at
+// least minRuns times on both builds, and at most maxRuns times.
+const (
+	minRuns = 4
+	maxRuns = 20
+)
+
+// needsAnotherRun reports whether the runs so far are too few for a verdict.
+func needsAnotherRun(before, after []outcome) bool {
+	runs := len(before)
+	if runs == 0 {
+		return true
+	}
+	found := judgeRuns(before, after)
+	switch {
+	case found == demanding, found == unharmed && runs == 1:
+		return false
+	case runs < minRuns:
+		return true
+	}
+	return found == slower && runs < maxRuns && !isAlwaysSlower(before, after)
+}
+
+// isAlwaysSlower reports whether even the fastest run of after is too slow, compared with the slowest of before.
+func isAlwaysSlower(before, after []outcome) bool {
+	byLatency := func(a, b outcome) int { return cmp.Compare(meanLatency(a), meanLatency(b)) }
+	return isSlower(meanLatency(slices.MaxFunc(before, byLatency)), meanLatency(slices.MinFunc(after, byLatency)))
 }
 
 func all[T any](list []T, holds func(T) bool) bool {
@@ -65,24 +97,16 @@ func (o outcome) harmless() bool {
 	return o.succeeded() && all(o.Streams, func(s streamOutcome) bool { return 2*s.Slowest < s.Timeout })
 }
 
-// meanLatency returns the mean latency of all calls.
-func (o outcome) meanLatency() time.Duration {
+// meanLatency returns the mean latency of all calls in the runs.
+func meanLatency(runs ...outcome) time.Duration {
 	var sum streamOutcome
-	for _, s := range o.Streams {
-		sum.Calls += s.Calls
-		sum.Total += s.Total
+	for _, run := range runs {
+		for _, s := range run.Streams {
+			sum.Calls += s.Calls
+			sum.Total += s.Total
+		}
 	}
 	return sum.meanLatency()
-}
-
-// medianLatency returns the median of the mean latencies of runs.
-func medianLatency(runs []outcome) time.Duration {
-	var means []time.Duration
-	for _, run := range runs {
-		means = append(means, run.meanLatency())
-	}
-	slices.Sort(means)
-	return means[len(means)/2]
 }
 
 // failure describes the stream with the most failed calls, or why the run was aborted.

@@ -1,0 +1,122 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+)
+
+const ms = time.Millisecond
+
+// runOf returns a run of 100 calls with a timeout of one second.
+func runOf(mean, slowest time.Duration, failed int) outcome {
+	return outcome{Streams: []streamOutcome{{Calls: 100, Failed: failed, Timeout: time.Second, Total: 100 * mean, Slowest: slowest}}}
+}
+
+// joined returns a run with the streams of two runs.
+func joined(a, b outcome) outcome { return outcome{Streams: slices.Concat(a.Streams, b.Streams)} }
+
+var (
+	usualRun   = runOf(100*ms, 200*ms, 0)
+	slowRun    = runOf(200*ms, 400*ms, 0)
+	failingRun = runOf(100*ms, 200*ms, 1)
+	abortedRun = outcome{Aborted: "panic"}
+)
+
+func TestJudgeRuns(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after outcome
+		want          verdict
+	}{
+		"equal":                              {usualRun, usualRun, unharmed},
+		"faster":                             {slowRun, usualRun, unharmed},
+		"a quarter slower":                   {usualRun, runOf(125*ms, 200*ms, 0), unharmed},
+		"just over a quarter slower":         {usualRun, runOf(125*ms+1, 200*ms, 0), slower},
+		"one failed call":                    {usualRun, failingRun, failing},
+		"failed and slower":                  {usualRun, runOf(300*ms, 400*ms, 1), failing},
+		"subject aborts":                     {usualRun, abortedRun, failing},
+		"subject needs over half":            {usualRun, runOf(100*ms, 900*ms, 0), unharmed},
+		"release needs just under half":      {runOf(100*ms, 500*ms-1, 0), failingRun, failing},
+		"release needs half":                 {runOf(100*ms, 500*ms, 0), failingRun, demanding},
+		"release fails a call":               {failingRun, failingRun, demanding},
+		"release aborts":                     {abortedRun, failingRun, demanding},
+		"release needs half in one stream":   {joined(usualRun, runOf(100*ms, 500*ms, 0)), failingRun, demanding},
+		"subject fails in one stream":        {joined(usualRun, usualRun), joined(usualRun, failingRun), failing},
+		"mean of two streams at the limit":   {joined(usualRun, usualRun), joined(usualRun, runOf(150*ms, 200*ms, 0)), unharmed},
+		"mean of two streams over the limit": {joined(usualRun, usualRun), joined(usualRun, runOf(151*ms, 200*ms, 0)), slower},
+	} {
+		if got := judgeRuns([]outcome{c.before}, []outcome{c.after}); got != c.want {
+			t.Errorf("%s: got verdict %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+// runnerWith returns a runner that has the given runs of seed 1. It fails if it is asked for more.
+func runnerWith(t *testing.T, runs []outcome) *workloadRunner {
+	t.Helper()
+	dir := t.TempDir()
+	for n, run := range runs {
+		encoded, err := json.Marshal(run)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("1-%d.json", n)), encoded, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return &workloadRunner{results: dir, program: filepath.Join(dir, "missing")}
+}
+
+func TestOnlySuspiciousWorkloadsAreRepeated(t *testing.T) {
+	times := func(n int, runs ...outcome) []outcome { return slices.Repeat(runs, n) }
+	usual := times(minRuns, usualRun)
+	for name, c := range map[string]struct {
+		before, after []outcome
+		want          verdict
+	}{
+		"no suspicion":              {usual[:1], usual[:1], unharmed},
+		"too demanding":             {times(1, failingRun), nil, demanding},
+		"too demanding on a repeat": {[]outcome{usualRun, failingRun}, times(1, failingRun), demanding},
+		"failing once":              {usual, slices.Concat(times(1, failingRun), usual[1:]), failing},
+		"failing on a repeat":       {usual, []outcome{slowRun, usualRun, usualRun, failingRun}, failing},
+		"slow once":                 {usual, slices.Concat(times(1, slowRun), usual[1:]), unharmed},
+		"always slow":               {usual, times(minRuns, slowRun), slower},
+		"slow in half of the runs":  {times(maxRuns, usualRun), times(maxRuns/2, slowRun, usualRun), slower},
+		"slow in the first runs":    {times(8, usualRun), slices.Concat(times(2, slowRun), times(6, usualRun)), unharmed},
+		"release is as slow later":  {slices.Concat(usual[:1], times(3, slowRun)), times(minRuns, slowRun), unharmed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			compared := comparison{baseline: runnerWith(t, c.before), subject: runnerWith(t, c.after)}
+			if err := compared.check(t.Context(), 1); err != nil {
+				t.Fatal(err)
+			}
+			if compared.counts[c.want] != 1 {
+				t.Errorf("got the counts %v, want verdict %d", compared.counts, c.want)
+			}
+			if want := c.want == failing || c.want == slower; compared.foundHarm() != want {
+				t.Errorf("foundHarm is not %v", want)
+			}
+		})
+	}
+}
+
+func TestBehaviorComparesWithEveryReleaseThatRunsWorkloads(t *testing.T) {
+	f, err := parseBehaviorFlags(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if f.against[0] != oldestWithWorkloads || f.against[len(f.against)-1] != releases[len(releases)-1] {
+		t.Errorf("the default releases are %s", f.against)
+	}
+	f, err = parseBehaviorFlags([]string{"-subject", "c59d02ff"})
+	if err != nil || f.subject == "" || slices.Contains(f.against, f.subject) {
+		t.Errorf("the subject %q is compared with %s: %v", f.subject, f.against, err)
+	}
+	if _, err := parseBehaviorFlags([]string{"-against", "90affe61"}); err == nil {
+		t.Error("a release without workloads is accepted")
+	}
+}
