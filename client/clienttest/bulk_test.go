@@ -198,19 +198,22 @@ func TestLargeCallsOfAFarClientTakeOneRoundTrip(t *testing.T) {
 	}
 }
 
-// docs/regions.md states one round trip between the nodes for these reads.
-func TestGetTakesOneRoundTripBetweenNodesAtAnySize(t *testing.T) {
+// docs/regions.md states the round trips between the nodes.
+func TestGetTakesTheSameRoundTripsAtAnySize(t *testing.T) {
 	const roundTrip = 60 * time.Millisecond
 	for mode, level := range map[store.Mode]store.Level{store.CP: store.Strong, store.AP: store.Quorum} {
 		clienttest.Bubble(t, func(t *testing.T) {
 			c := clienttest.Start(t, clienttest.Config{Nodes: 3})
-			writer, entry := c.Create(clienttest.Keyspace{Name: "app", Mode: mode}), "n1"
+			writer := c.Create(clienttest.Keyspace{Name: "app", Mode: mode})
 			c.Slow("*", roundTrip/2)
 			time.Sleep(10 * time.Second)
-			if mode == store.CP {
-				entry = c.Leader("app", "k")
+			readers, trips := map[string]*client.Client{"": c.Client()}, map[string]time.Duration{"": 1}
+			for _, node := range c.Nodes() { // the client inside a node also serves HTTP and Redis
+				readers[node], trips[node] = c.At(node), 1
+				if mode == store.CP && node != c.Leader("app", "k") {
+					trips[node] = 2
+				}
 			}
-			readers := map[string]*client.Client{"direct": c.Client(), "At": c.At(entry)}
 			for _, size := range []int{10, 20_000, 10, 200_000} { // the value grows after each reader has seen it
 				if _, err := writer.Put(t.Context(), "k", make([]byte, size)); err != nil {
 					t.Fatal(err)
@@ -219,8 +222,8 @@ func TestGetTakesOneRoundTripBetweenNodesAtAnySize(t *testing.T) {
 				for name, reader := range readers {
 					began := time.Now()
 					item, err := reader.Keyspace("app").Get(t.Context(), "k", client.At(level))
-					if took := time.Since(began); err != nil || len(item.Value) != size || (size > 10 && took > roundTrip*5/4) {
-						t.Errorf("%v, %s: a get of %d bytes took %v: %v", mode, name, size, took, err)
+					if took := time.Since(began); err != nil || len(item.Value) != size || (size > 10 && took > trips[name]*roundTrip*5/4) {
+						t.Errorf("%v at %q: a get of %d bytes took %v: %v", mode, name, size, took, err)
 					}
 				}
 			}
