@@ -168,7 +168,7 @@ func (cc *Conn) connFor(ctx context.Context, k kind, w *Wait) *Conn {
 	var began time.Time
 	for {
 		c := choose(k, func(r role) load { return cc.connAs(r).load(w.RoundTrip) })
-		promising := c.dial && cc.dialExtra(preferences[k].own)
+		promising := c.dial && cc.dialExtra(ctx, preferences[k].own)
 		if !c.wait || !promising || ctx.Err() != nil {
 			return cc.connAs(c.use)
 		}

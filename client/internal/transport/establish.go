@@ -71,7 +71,7 @@ func (cc *Conn) probe(ctx context.Context) error {
 
 // dialExtra establishes the node's connection with a role in the background, unless that is in progress or has just
 // failed. It returns false if the last dial has failed. cc is the first connection.
-func (cc *Conn) dialExtra(r role) bool {
+func (cc *Conn) dialExtra(ctx context.Context, r role) bool {
 	extra := cc.pool.extraOf(cc, r)
 	if extra == nil {
 		return false
@@ -82,9 +82,10 @@ func (cc *Conn) dialExtra(r role) bool {
 	}
 	select {
 	case extra.opening <- struct{}{}:
+		life := protocol.WithoutUser(context.WithoutCancel(ctx)) // the connection serves all callers
 		go func() {
 			defer func() { <-extra.opening }()
-			if extra.verify() == nil {
+			if extra.verify(life) == nil {
 				extra.failedAt.Store(nil)
 				return
 			}
@@ -98,8 +99,8 @@ func (cc *Conn) dialExtra(r role) bool {
 
 // verify establishes an extra connection, and checks that it leads to the node. The first connection may be that of a
 // seed, and the address of the node may lead elsewhere from here.
-func (cc *Conn) verify() error {
-	ctx := deadline.Soft(context.Background(), protocol.DialTimeout)
+func (cc *Conn) verify(life context.Context) error {
+	ctx := deadline.Soft(life, protocol.DialTimeout)
 	defer ctx.Free()
 	if err := cc.establish(ctx); err != nil {
 		return err
