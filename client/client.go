@@ -171,6 +171,8 @@ type Client struct {
 	session    atomic.Pointer[Session] // of calls that name no other
 	turns      turns                   // for Update
 	marks      marks                   // for mirrors
+	rescans    chan struct{}           // has an element for each repeated scan of a mirror
+	positions  sync.Map                // the *positionRead in progress for each positionKey
 	seen       seen                    // for LastSeen
 	absent     absentReads
 	sampling   atomic.Int32              // staleness samples in progress
@@ -208,6 +210,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		tap:         tap.PortOf(ctx),
 		local:       protocol.LocalOf(ctx),
 		router:      route.New(cfg.routing()),
+		rescans:     make(chan struct{}, maxRescans),
 		budget:      retrybudget.New(cfg.Resilience.Budget),
 		tasks:       background.New(tracing.Apart(context.WithoutCancel(ctx))),
 	}

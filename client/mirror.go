@@ -31,6 +31,11 @@ const (
 	// apMirrorSilence replaces mirrorSilence on ap, where other replicas keep accepting writes. It leaves the
 	// watch time for one attempt to move to them.
 	apMirrorSilence = transport.WatchSilence + time.Second
+
+	// maxRescans is how many mirrors of a client repeat a scan at a time. It is half of the views that a replica keeps.
+	maxRescans = 64
+	// rescanAttempts is how often a mirror repeats a scan if it has no deadline.
+	rescanAttempts = 10
 )
 
 // MirrorConfig configures a Mirror. The zero value copies a whole keyspace of up to 64 MiB.
@@ -219,8 +224,36 @@ func scanMayHelp(err error) bool {
 	return e.Retryable() || e.Code == store.Compacted || e.Code == store.TokenMismatch || e.Code == store.WritesLost
 }
 
-// load replaces the items of a group with those of a scan.
+// load replaces the items of a group with those of a scan. A replica keeps the views of only so many scans between
+// their pages, so mirrors that start together displace each other. They then take turns.
 func (m *Mirror) load(ctx context.Context, n uint32, session *Session) error {
+	err := m.scan(ctx, n, session)
+	if !lostView(err) {
+		return err
+	}
+	c := m.k.c
+	if !deadline.Acquire(ctx, c.rescans) {
+		return c.forCaller(ctx, store.Expired(ctx, "the scans of other mirrors"))
+	}
+	defer func() { <-c.rescans }()
+	_, hasDeadline := ctx.Deadline()
+	for attempts, wait := 0, time.Duration(0); lostView(err) && (hasDeadline || attempts < rescanAttempts); attempts++ {
+		if err := c.pause(ctx, wait); err != nil {
+			return c.forCaller(ctx, err)
+		}
+		err = m.scan(ctx, n, session)
+		wait = backoff(wait)
+	}
+	return err
+}
+
+// lostView reports whether a scan has failed only because its node no longer has the view.
+func lostView(err error) bool {
+	return errors.Is(err, store.Compacted) && !errors.Is(err, store.KeyspaceMigrated)
+}
+
+// scan is one attempt of load.
+func (m *Mirror) scan(ctx context.Context, n uint32, session *Session) error {
 	began := time.Now()
 	s, err := m.k.BeginScan(ctx, store.Query{Prefix: m.cfg.Prefix}, InGroup(n), In(session))
 	if err != nil {

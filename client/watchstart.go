@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client/internal/needs"
+	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/watch"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -46,13 +48,13 @@ func (k *Keyspace) watchStart(ctx context.Context, ks shard.Keyspace, n uint32, 
 	}
 	startsNow := q.From == 0 && o.since == nil
 	var seen *Session
-	var page store.Page
+	var revision uint64
 	_, err := k.withSession(ctx, o.session, a, func(s *Session, wait time.Duration) (err error) {
 		seen = s.branchFor(group)
 		// The beginning must be known, or a stream that breaks before its first message could not be resumed
 		// without a gap. The read also finds out whether the client's own session can be reached.
 		if startsNow || wait > 0 {
-			page, err = k.readPage(protocol.WithSessionWait(ctx, wait), ks, position(q), options{shard: &n, session: seen})
+			seen, revision, err = k.readPosition(protocol.WithSessionWait(ctx, wait), ks, group, q, seen)
 		}
 		return err
 	})
@@ -63,9 +65,70 @@ func (k *Keyspace) watchStart(ctx context.Context, ks shard.Keyspace, n uint32, 
 	case ks.Mode == store.AP:
 		return k.c.apWatchStart(group, seen, q.From, o.since)
 	case startsNow:
-		return watch.Start{Group: group, Revision: page.Revision, Seen: watchSession{seen}}, nil
+		return watch.Start{Group: group, Revision: revision, Seen: watchSession{seen}}, nil
 	default:
 		return watch.Start{Group: group, Revision: q.From - 1, Seen: watchSession{seen}}, nil
+	}
+}
+
+// positionKey identifies the watches that may start at the same position: the node would wait for the same writes.
+type positionKey struct {
+	group         store.GroupID
+	session       string // its token
+	user          string // for whom the client of a node asks
+	prefersLeader bool
+}
+
+// positionRead is a read of a position. The other fields are set when done is closed.
+type positionRead struct {
+	done      chan struct{}
+	seen      *Session // covers the position, and never changes; nil after an error
+	revision  uint64
+	abandoned bool // its caller has stopped waiting
+}
+
+// readPosition returns the current revision of a group, and a branch that covers both it and seen. It takes over seen.
+//
+// Watches that open together share one read, so their number does not add to the time that each takes. The position may
+// then precede the call by a round trip, as it may at a follower.
+func (k *Keyspace) readPosition(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.WatchQuery, seen *Session) (*Session, uint64, error) {
+	key := positionKey{group, seen.Token(), protocol.UserOf(ctx), route.LeaderPreferred(ctx)}
+	own := &positionRead{done: make(chan struct{})}
+	for !k.c.cfg.Resilience.NoSingleFlight {
+		stored, joined := k.c.positions.LoadOrStore(key, own)
+		if !joined {
+			break
+		}
+		shared := stored.(*positionRead)
+		if !k.c.awaitShared(ctx, shared.done) {
+			return nil, 0, k.c.forCaller(ctx, store.Expired(ctx, "the position of the group").WithCall("watch", ks.Name, group, ""))
+		}
+		if shared.seen != nil {
+			return shared.seen.branch(), shared.revision, nil
+		}
+		if !shared.abandoned {
+			break // the error may concern only the keys of the other watch
+		}
+	}
+	defer close(own.done)
+	defer k.c.positions.CompareAndDelete(key, own)
+	page, err := k.readPage(ctx, ks, position(q), options{shard: &group.Shard, session: seen})
+	if err != nil {
+		own.abandoned = ctx.Err() != nil
+		return nil, 0, err
+	}
+	own.seen, own.revision = seen.branch(), page.Revision
+	return seen, page.Revision, nil
+}
+
+// awaitShared waits for the call of another goroutine, and reports whether that has ended before ctx.
+func (c *Client) awaitShared(ctx context.Context, done <-chan struct{}) bool {
+	defer deadline.ExtendWhile(ctx, c.pool.Delays)()
+	select {
+	case <-done:
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 
