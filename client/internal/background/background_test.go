@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -37,7 +37,7 @@ func TestClosedGroupStartsNothing(t *testing.T) {
 }
 
 func TestCleanupsAreNeverRefusedAndDelayOnlyTheirGroup(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
 		g, down, up := New(t.Context()), store.GroupID{Keyspace: 1}, store.GroupID{Keyspace: 2}
 		await := func(in store.GroupID) error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
