@@ -53,7 +53,23 @@ func draw(seed uint64) workload {
 	if w.incident.kind == shortDeadlines {
 		w.incident.timeout = w.cluster.commitTime() * time.Duration(pick(r, 50, 100, 120, 150)) / 100
 	}
+	if w.incident.kind == diskPause && w.incident.puts <= 3 && chance(r, 25) {
+		w.drawTinyBurst(r)
+	}
 	return w
+}
+
+// drawTinyBurst replaces the streams with a large burst of tiny puts on a LAN. Their timeout is shorter than the
+// latency during the incident, so they fail if that latency is remembered. Independent draws rarely combine this.
+func (w *workload) drawTinyBurst(r *rand.Rand) {
+	c := &w.cluster
+	c.latency, c.distance, c.remoteFollower = min(c.latency, 500*us), 0, false
+	c.sync = min(c.sync, 4*ms)
+	w.incident.timeout = 0
+	w.clients = w.clients[:1]
+	burst := stream{op: opPut, sizes: sizes{usual: 10}, width: 1, rounds: 1, workers: pick(r, 400, 1000), callsPerWorker: 1}
+	burst.timeout = pick(r, 100*ms, 200*ms)
+	w.streams = []stream{burst}
 }
 
 func drawCluster(r *rand.Rand) cluster {

@@ -37,8 +37,8 @@ func TestThousandSeedsCoverRiskyCombinations(t *testing.T) {
 		"bursts with the default timeout after short deadlines": func(w workload, s stream) bool {
 			return w.incident.kind == shortDeadlines && s.op == opPut && isBurst(s) && s.timeout == 0
 		},
-		"a burst after slow disks": func(w workload, s stream) bool {
-			return w.incident.kind == diskPause && s.op == opPut && isBurst(s) && s.workers >= 100
+		"a burst with a short deadline after slow disks": func(w workload, s stream) bool {
+			return w.incident.kind == diskPause && s.op == opPut && isBurst(s) && s.workers >= 400 && s.timeout > 0 && s.timeout <= 200*ms
 		},
 		"large strong gets across regions": func(w workload, s stream) bool {
 			strong := w.cluster.mode == store.CP && s.level != store.Eventual
