@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"hash/maphash"
@@ -17,9 +18,11 @@ import (
 // lane identifies the calls that share an admission.Gate. Calls have different lanes if they may have different
 // bottlenecks, or if one must pass the other.
 type lane struct {
-	keyspace  string
-	leader    string      // "" if it is unknown, or the call needs none
-	level     store.Level // of a read
+	keyspace string
+	leader   string      // "" if it is unknown, or the call needs none
+	level    store.Level // of a read
+	// replicas is the replica set of a call that is not routed by its leader, and otherwise 0.
+	replicas  uint64
 	needsAcks bool
 	class     admission.Class
 }
@@ -35,19 +38,28 @@ type work struct {
 
 // admitter holds the gates of a client.
 type admitter struct {
+	owner admission.Owner
+	// defaultBulkhead is set if the program has not configured the bulkhead.
+	defaultBulkhead bool
+
 	gates admission.Gates[lane]
 	// sizes has the response sizes of recent reads in its lower halves, and the upper halves of their hashes.
 	sizes [1024]atomic.Uint64
+	// newQueryWasLarge is set if the last response that sizes did not predict was large.
+	newQueryWasLarge atomic.Bool
 }
 
 var querySeed = maphash.MakeSeed()
 
-// workOf expects the response to a read to be as large as the last one to the same query.
+// workOf expects the response to a read to be as large as the last one to the same query. A new query joins the large
+// reads if the last new one was large, because each further gate would keep one more large response on the link.
 func (a *admitter) workOf(keyspace string, q *store.Query) work {
 	hash := maphash.Comparable(querySeed, [...]string{keyspace, q.Key, q.Prefix})
 	w := work{admission.Work{Class: admission.UnknownRead, Size: admission.Usual}, q.Page != "", hash | 1<<63}
 	if last := a.sizeOf(w.query).Load(); last>>32 == w.query>>32 {
 		w.Work = admission.OfRead(int(uint32(last)))
+	} else if a.newQueryWasLarge.Load() {
+		w.Class = admission.LargeRead
 	}
 	return w
 }
@@ -59,9 +71,9 @@ func (a *admitter) enter(ctx context.Context, l lane, w work, maxCalls int) (adm
 	if l.class = w.Class; l.class == admission.KeepAlive {
 		return admission.Ticket{}, nil
 	}
-	gate := a.gates.Of(l, maxCalls)
+	gate := a.gates.Of(l, admission.Limits{Owner: a.owner, Calls: maxCalls})
 	if w.resumes {
-		return gate.Resume(w.Size), nil
+		return gate.Resume(ctx, w.Size), nil
 	}
 	return gate.Enter(ctx, w.Size)
 }
@@ -69,18 +81,25 @@ func (a *admitter) enter(ctx context.Context, l lane, w work, maxCalls int) (adm
 // readDone releases a read that has ended with page or err.
 func (a *admitter) readDone(t *admission.Ticket, w work, page *store.Page, err error) {
 	if err == nil {
-		w.Size = admission.SizeOf(page)
+		size := admission.SizeOf(page)
+		if w.Size == admission.Usual {
+			a.newQueryWasLarge.Store(size > admission.Small)
+		}
+		w.Size = size
 		a.sizeOf(w.query).Store(w.query>>32<<32 | uint64(w.Size))
 	}
 	t.Done(max(w.Size, 0), err)
 }
 
-// maxWrites returns how many writes of a lane may be in progress. The default leaves a quarter of the bulkhead to
-// other calls, and any limit stays within the window of an exactly-once session.
-func (b Bulkhead) maxWrites() int {
-	calls := sequence.Window
+// maxWrites returns how many writes of a lane may be in progress. A configured bulkhead keeps a quarter of its slots
+// for other calls, and any limit stays within the window of an exactly-once session.
+func (k *call) maxWrites() int {
+	b, calls := k.c.cfg.Resilience.Bulkhead, sequence.Window
 	if !b.Off {
 		calls = min(calls, int(b.Calls))
+	}
+	if k.c.admitter.defaultBulkhead && k.keyspace.Groups > 1 {
+		return calls
 	}
 	return max(calls*3/4, 128)
 }
@@ -91,6 +110,8 @@ func (k *call) tryAdmitted(ctx context.Context) (failed failure, ok bool) {
 	l, w, maxCalls := lane{keyspace: k.keyspace.Name, level: k.level, needsAcks: k.needsAcks}, k.work, 0
 	if k.prefersLeader {
 		l.leader = k.c.router.Leader(k.group)
+	} else {
+		l.replicas = k.keyspace.ReplicaSet(k.group.Shard)
 	}
 	local := k.staysInProcess(l.leader) // then the node admits its bytes
 	if w.Class == 0 || local && w.query != 0 {
@@ -100,7 +121,7 @@ func (k *call) tryAdmitted(ctx context.Context) (failed failure, ok bool) {
 		w.Size = 0
 	}
 	if w.query == 0 {
-		w.resumes, maxCalls = k.progress.maybeApplied, k.c.cfg.Resilience.Bulkhead.maxWrites()
+		w.resumes, maxCalls = k.progress.maybeApplied, k.maxWrites()
 	}
 	ticket, err := k.c.admitter.enter(ctx, l, w, maxCalls)
 	defer ticket.Leave()
@@ -108,7 +129,7 @@ func (k *call) tryAdmitted(ctx context.Context) (failed failure, ok bool) {
 		err = k.takeNumber(ctx)
 	}
 	if err != nil {
-		k.rejected(ctx, err)
+		k.rejected(ctx, RejectedByAdmission, err)
 		return failure{stage: notAdmitted}, false
 	}
 	if k.attempts == 0 {
@@ -130,6 +151,13 @@ func (k *call) tryAdmitted(ctx context.Context) (failed failure, ok bool) {
 		ticket.Done(w.SizeWith(&answer.Result), err)
 	}
 	return failed, ok
+}
+
+// laneOf returns the lane of a call through the node of Config.At. w is that of a write, and WLocal for a read.
+func (p pinned) laneOf(keyspace, key string, level store.Level, w store.W) lane {
+	ks, _ := p.c.router.Topology().Keyspace(keyspace) // without it, all groups share a lane
+	needsAcks := ks.Mode == store.AP && cmp.Or(w, ks.W) > store.WLocal
+	return lane{keyspace: keyspace, level: level, replicas: ks.ReplicaSet(ks.Shard(key)), needsAcks: needsAcks}
 }
 
 // staysInProcess reports whether the call is likely to go to the node in whose process the client runs.
@@ -154,12 +182,13 @@ func (k *call) takeNumber(ctx context.Context) (err error) {
 }
 
 // rejected notes that an attempt was not admitted. Unless the reason is overload, the error of an earlier attempt says more.
-func (k *call) rejected(ctx context.Context, err error) {
+func (k *call) rejected(ctx context.Context, by RejectionCause, err error) {
 	overloaded := errors.Is(err, store.Overloaded)
 	if overloaded || k.progress.last == noAttempt {
 		k.progress.last = store.AsError(err)
 	}
 	if overloaded {
+		k.rejectedBy = by
 		k.c.note(ctx, "not admitted", waitOf(k.progress.last.RetryAfter))
 	}
 }

@@ -8,12 +8,11 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/failsafe-go/failsafe-go/bulkhead"
-
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/sequence"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
@@ -38,6 +37,9 @@ type call struct {
 
 	// reported is the reason that a node has given for failing the call, or nil. See diagnose.
 	reported *store.Error
+
+	// rejectedBy is the limit of this client that has stopped the last attempt, or "".
+	rejectedBy RejectionCause
 
 	attempts int
 	backoffs int
@@ -82,10 +84,10 @@ const (
 type attempt struct {
 	transport.Exchange // its request is the same in all attempts
 
-	permit     health.Permit          // of its circuit breaker
-	places     bulkhead.Bulkhead[any] // of the node and the keyspace; nil: there is no limit
-	noMajority bool                   // the call needs a majority, and the node had reported that it reaches none
-	briefWait  bool                   // see setBriefWait
+	permit     health.Permit   // of its circuit breaker
+	bulkhead   *admission.Gate // of the node and the keyspace; nil: there is no limit
+	noMajority bool            // the call needs a majority, and the node had reported that it reaches none
+	briefWait  bool            // see setBriefWait
 	began      time.Time
 	since      time.Time // the beginning of the wait, or its last extension
 	tapped     *tap.Call // nil unless this is the client of a node and the call is observed
@@ -107,6 +109,7 @@ func (k *call) run(ctx context.Context) (err error) {
 		k.c.budget.RecordCall()
 	}
 	for ctx.Err() == nil {
+		k.rejectedBy = ""
 		failed, ok := k.tryAdmitted(ctx)
 		if ok {
 			break
@@ -122,6 +125,9 @@ func (k *call) run(ctx context.Context) (err error) {
 		k.progress.last = store.Expired(ctx, "a first attempt")
 	}
 	err = k.c.forCaller(ctx, k.diagnose(k.progress.outcome(&k.operation, k.Node)))
+	if err != nil && !k.hedge {
+		k.c.reportRejection(k.op, k.keyspace.Name, k.rejectedBy, err)
+	}
 	if k.outOfTime {
 		return timedOut(err)
 	}
@@ -130,13 +136,13 @@ func (k *call) run(ctx context.Context) (err error) {
 
 // try makes one attempt, and adds it to the progress.
 func (k *call) try(ctx context.Context) (_ failure, ok bool) {
-	if failed, ok := k.choose(ctx); !ok {
+	slot, failed, ok := k.takeSlot(ctx)
+	if !ok {
 		return failed, false
 	}
-	if !k.enter(ctx) {
-		return failure{stage: bulkheadFull}, false
-	}
-	defer k.exit()
+	defer slot.Leave() // also if an Observer panics
+	ctx, free := slot.Watch(ctx)
+	defer free()
 	k.attempts++
 	inner, span := k.traceAttempt(ctx)
 	k.began = time.Now()
@@ -147,6 +153,7 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 	k.noMajority = need.Class&health.Majority != 0 && k.permit.Node.Standing(need, k.began).Rank == health.Unable
 	err := k.askWithEvidence(inner)
 	tracing.End(span, err)
+	slot.Done(0, err)
 	if err == nil {
 		took := max(time.Since(k.began), 1) // in virtual time it may be nothing
 		if k.permit.Node.LimitRoundTrip(took); k.servedLocally() {

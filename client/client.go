@@ -26,6 +26,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/client/internal/watch"
+	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
@@ -184,6 +185,7 @@ type Client struct {
 // fetches the topology every few seconds, so that it follows a cluster whose nodes are replaced.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
 	softTimeout := cfg.Timeout == 0
+	defaultBulkhead := cfg.Resilience.Bulkhead == Bulkhead{}
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -203,14 +205,19 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	owner := admission.Client
+	if protocol.LocalOf(ctx) != nil {
+		owner = admission.Node
+	}
 	c := &Client{
 		cfg:         cfg,
 		softTimeout: softTimeout,
+		admitter:    admitter{owner: owner, defaultBulkhead: defaultBulkhead},
 		tracer:      newTracer(cfg.TracerProvider),
 		tap:         tap.PortOf(ctx),
 		local:       protocol.LocalOf(ctx),
-		router:      route.New(cfg.routing()),
 		rescans:     make(chan struct{}, maxRescans),
+		router:      route.New(cfg.routing(owner)),
 		budget:      retrybudget.New(cfg.Resilience.Budget),
 		tasks:       background.New(tracing.Apart(context.WithoutCancel(ctx))),
 	}
@@ -251,13 +258,13 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 }
 
 // routing returns the configuration of the router.
-func (c Config) routing() route.Config {
+func (c Config) routing(owner admission.Owner) route.Config {
 	r := route.Config{Cluster: c.Cluster, Near: c.Near, Zone: c.Zone, Breaker: health.Breaker(c.Resilience.Breaker)}
 	r.OnBreaker = func(node string, from, to circuitbreaker.State) {
 		notify(c.Observe.Breaker, BreakerEvent{node, CircuitState(from.String()), CircuitState(to.String())})
 	}
 	if !c.Resilience.Bulkhead.Off {
-		r.Bulkhead = c.Resilience.Bulkhead.Calls
+		r.Bulkhead = admission.Limits{Owner: owner, Calls: int(c.Resilience.Bulkhead.Calls), CallsOnly: true}
 	}
 	return r
 }

@@ -70,7 +70,7 @@ func (p pinned) read(ctx context.Context, ks shard.Keyspace, group store.GroupID
 	r.Keyspace, r.Shard, r.Token, r.Trace, r.User = ks.Name, group.Shard, tok, p.c.traceContext(ctx), protocol.UserOf(ctx)
 	r.KeyspaceId, r.SessionWaitNs, x.Request, x.Response = group.Keyspace, int64(wait), r, &x.response
 	w := p.c.admitter.workOf(ks.Name, &q)
-	ticket, err := p.admittedTrip(ctx, &x.Exchange, lane{keyspace: ks.Name, level: q.Level}, w)
+	ticket, err := p.admittedTrip(ctx, opOf(q), &x.Exchange, p.laneOf(ks.Name, q.Key, q.Level, store.WLocal), w)
 	defer func() { p.c.admitter.readDone(&ticket, w, &page, err) }()
 	if err != nil {
 		return page, transport.AsRead(err)
@@ -94,7 +94,7 @@ func (p pinned) write(ctx context.Context, ks shard.Keyspace, group store.GroupI
 	r.Keyspace, r.Shard, r.Token, r.Trace, r.User = ks.Name, group.Shard, tok, p.c.traceContext(ctx), protocol.UserOf(ctx)
 	r.KeyspaceId, r.SessionWaitNs, x.Request, x.Response = group.Keyspace, int64(wait), r, &x.response
 	w := work{Work: admission.OfWrite(c.Op, r)}
-	ticket, err := p.admittedTrip(ctx, &x.Exchange, lane{keyspace: ks.Name, needsAcks: c.W > store.WLocal}, w)
+	ticket, err := p.admittedTrip(ctx, c.Name(), &x.Exchange, p.laneOf(ks.Name, c.Key, store.LevelDefault, c.W), w)
 	defer func() { ticket.Done(w.SizeWith(&result), err) }()
 	if err != nil {
 		return result, err
@@ -119,15 +119,22 @@ func (p pinned) watch(life, ctx context.Context, ks shard.Keyspace, r *kvpb.Watc
 }
 
 // admittedTrip is roundTrip, after the work was admitted. The caller must release the ticket.
-func (p pinned) admittedTrip(ctx context.Context, x *transport.Exchange, l lane, w work) (admission.Ticket, error) {
+func (p pinned) admittedTrip(ctx context.Context, op string, x *transport.Exchange, l lane, w work) (admission.Ticket, error) {
 	ticket, err := p.c.admitter.enter(ctx, l, w, 0)
 	if err != nil {
+		p.c.reportRejection(op, l.keyspace, RejectedByAdmission, err)
 		return ticket, err
 	}
 	x.Expected = ticket.Size
 	ctx, free := ticket.Watch(ctx)
 	defer free()
-	return ticket, p.roundTrip(ctx, x)
+	err = p.roundTrip(ctx, x)
+	if err != nil {
+		p.c.reportRejection(op, l.keyspace, RejectedByNode, err)
+	} else if refused := protocol.FromError(x.Response.GetError()); refused != nil {
+		p.c.reportRejection(op, l.keyspace, RejectedByNode, refused)
+	}
+	return ticket, err
 }
 
 // roundTrip makes the attempt. If the address of the node is unknown, it first fetches the topology. If the

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 // called from the goroutines of calls, several at once, and must return soon, because the calls
 // wait for them. They must not use the client.
 //
-// A client with Config.At makes no attempts itself and reports only Fallback, Unordered, Lost, Staleness and Forwarding.
+// A client with Config.At makes no attempts itself and reports only Rejection, Fallback, Unordered, Lost, Staleness and Forwarding.
 type Observer struct {
 	// Call is called at the end of each call on one group, after all its attempts.
 	Call func(CallEvent)
@@ -27,8 +28,10 @@ type Observer struct {
 	// Retry is called before each retry of a request that a node has received, and when the budget
 	// does not allow one.
 	Retry func(RetryEvent)
-	// Rejected is called when an attempt exceeds the concurrency limit of its bulkhead.
+	// Rejected is called when a call leaves a full bulkhead. It may still succeed at another node.
 	Rejected func(node, keyspace string)
+	// Rejection is called for each call that fails with Overloaded or CircuitOpen.
+	Rejection func(RejectionEvent)
 	// Breaker is called when the state of a node's circuit breaker changes.
 	Breaker func(BreakerEvent)
 	// Fallback is called when a Get was served by a later step of Prefer, with a weaker guarantee than the first.
@@ -82,6 +85,35 @@ type RetryEvent struct {
 	Op, Keyspace string
 	Wait         time.Duration // the backoff before the retry
 	Refused      bool          // the retry budget is exhausted, so the call fails
+}
+
+// RejectionEvent describes a call that the client or a node has rejected. It was not applied.
+type RejectionEvent struct {
+	Op, Keyspace string
+	Cause        RejectionCause
+}
+
+// RejectionCause says who has rejected a call, and why.
+type RejectionCause string
+
+// The causes of a rejection. All but the last are limits of the client.
+const (
+	RejectedByAdmission RejectionCause = "admission" // the call would not have finished in time
+	RejectedByBulkhead  RejectionCause = "bulkhead"  // too many calls were in progress at its node
+	RejectedByCircuit   RejectionCause = "circuit"   // the circuits of all suitable nodes were open
+	RejectedByNode      RejectionCause = "node"      // a node has responded with the error
+)
+
+// reportRejection tells the observer about a call that has ended with err, if that is a rejection. by is "" unless
+// a gate or a bulkhead of this client has stopped the call.
+func (c *Client) reportRejection(op, keyspace string, by RejectionCause, err error) {
+	switch code := store.AsError(err).Code; {
+	case code == store.CircuitOpen && c.cfg.At == "":
+		by = RejectedByCircuit
+	case code != store.Overloaded && code != store.CircuitOpen:
+		return
+	}
+	notify(c.cfg.Observe.Rejection, RejectionEvent{op, keyspace, cmp.Or(by, RejectedByNode)})
 }
 
 // FallbackEvent describes a degraded response.

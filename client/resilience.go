@@ -15,8 +15,7 @@ type Resilience struct {
 	// received, and redirects to the leader, are not counted.
 	Budget  float64
 	Breaker Breaker // of each node
-	// Bulkhead limits the calls in progress for each pair of node and keyspace. At the limit, reads and writes to ap
-	// keyspaces use another node. Other calls return Overloaded, and nothing was sent.
+	// Bulkhead limits the calls in progress for each pair of node and keyspace.
 	Bulkhead Bulkhead
 	Hedge    Hedge // off by default
 	// NoSingleFlight disables the sharing of reads. Otherwise an eventual or bounded read uses the response to an
@@ -182,10 +181,14 @@ func backoff(last time.Duration) time.Duration {
 }
 
 // Bulkhead limits the calls of one keyspace that are in progress at one node, so that a slow keyspace or a slow node
-// does not hold up calls to the others. During a migration of the keyspace, a call waits for a slot until its deadline,
-// unless Wait is negative.
+// does not hold up calls to the others. A call that gets no slot within Wait moves to another node, unless it needs the
+// leader.
+//
+// With the zero value, a call that finds all nodes full waits at the best one, until its deadline or until that node
+// stops responding. If Calls or Wait is set, the call returns Overloaded instead, and nothing was sent. During a
+// migration of the keyspace it waits until its deadline in either case, unless Wait is negative.
 type Bulkhead struct {
 	Calls uint          // at a time; 256 if zero
-	Wait  time.Duration // the longest wait for a slot; 100 ms if zero, none if negative
+	Wait  time.Duration // for a slot at each node; 100 ms if zero, none if negative
 	Off   bool
 }

@@ -65,8 +65,7 @@ const (
 	awaitingTurn              // another call has just looked for the leader
 	noMembers                 // no node is known to hold the group
 	circuitsOpen              // each untried node has an open circuit, or is unreachable
-	bulkheadFull              // too many calls are in progress at the node
-	notAdmitted               // it could not have finished in time
+	notAdmitted               // a gate or a bulkhead has rejected it
 )
 
 // failure describes a failed attempt, and the call at that moment. The error is progress.last.
@@ -102,8 +101,6 @@ func decide(op *operation, p progress, f failure) decision {
 		return decision{}
 	case f.stage == awaitingTurn:
 		return decision{again: f.wait < f.timeLeft, delay: f.wait}
-	case f.stage == bulkheadFull: // it has waited already
-		return decision{again: othersLeft && op.repeatable != inGroup}
 	case f.stage == noMembers, f.stage == notAdmitted, op.hedge, !p.last.Retryable():
 		return decision{}
 	case p.last.Reason == keycopy.Paused && op.repeatable == anywhere: // a write has waited at the node until its deadline

@@ -101,8 +101,7 @@ func TestDecisionAfterAFailedAttempt(t *testing.T) {
 		{"no time for an attempt", cpRead, unavailable, left(2 * leastBackoff), end},
 		{"no members", cpRead, unavailable, at(noMembers), end},
 		{"open circuits", cpRead, attempts{noAnswer}, at(circuitsOpen), freeLater},
-		{"full bulkhead of a read", cpRead, overloaded, at(bulkheadFull), free},
-		{"full bulkhead of a cp write", cpWrite, overloaded, at(bulkheadFull), end},
+		{"a read that was not admitted", cpRead, overloaded, at(notAdmitted), end},
 	} {
 		f := failure{reach: c.attempts[len(c.attempts)-1].reach, untried: true, attemptsLeft: true, timeLeft: time.Minute, wait: wait}
 		if c.change != nil {

@@ -3,12 +3,8 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
-
-	"github.com/failsafe-go/failsafe-go/bulkhead"
 
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
@@ -31,6 +27,7 @@ type routing struct {
 	leaderUnknown bool      // to a node that was asked
 	received      bool      // a node of this round has received the call, and has not redirected it
 	searching     bool      // another call was looking for the leader when the route was made
+	allFull       bool      // the bulkheads of all nodes were full, so the call waits at the best one
 }
 
 // goTo makes a node the next to be tried.
@@ -69,7 +66,7 @@ func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
 		}
 		node := r.nodes[r.tried]
 		r.tried++
-		if k.permit, k.places, ok = k.c.router.Admit(node, k.group.Keyspace); ok {
+		if k.permit, k.bulkhead, ok = k.c.router.Admit(node, k.compartment()); ok {
 			k.Node = node
 			return failure{}, true
 		}
@@ -191,45 +188,5 @@ func (k *call) forgetLeader() {
 	k.route.first = ""
 	if k.c.router.Leader(k.group) == k.Node {
 		k.c.router.SetLeader(k.group, "")
-	}
-}
-
-// enter waits for a place in the bulkhead of the attempt. If it returns true, the caller must call exit.
-func (k *call) enter(ctx context.Context) bool {
-	if k.work.Class.Urgent() {
-		k.places = nil
-	}
-	if k.places == nil || k.places.TryAcquirePermit() {
-		return true
-	}
-	limit := k.c.cfg.Resilience.Bulkhead
-	k.c.discovery.RenewSoon(ctx) // a migration may have begun since the last refresh
-	err := k.places.AcquirePermitWithMaxWait(ctx, max(0, limit.Wait))
-	if errors.Is(err, bulkhead.ErrFull) && limit.Wait > 0 && k.c.mayBePaused(k.keyspace) {
-		err = k.places.AcquirePermit(ctx)
-	}
-	if err == nil {
-		return true
-	}
-	k.permit.Done(health.None)
-	if !errors.Is(err, bulkhead.ErrFull) {
-		k.progress.last = store.Expired(ctx, "one of the calls in progress to finish")
-		return false
-	}
-	if told := k.c.cfg.Observe.Rejected; told != nil {
-		told(k.Node, k.keyspace.Name)
-	}
-	k.c.note(ctx, "bulkhead full", tracing.Node.String(k.Node))
-	k.progress.last = &store.Error{
-		Code: store.Overloaded, Node: k.Node, RetryAfter: max(limit.Wait, leastBackoff),
-		Msg: fmt.Sprintf("the client has too many calls in progress at this node; it allows %d per keyspace", limit.Calls),
-		Try: "fewer calls at a time, or a higher Resilience.Bulkhead.Calls in the Go client's Config",
-	}
-	return false
-}
-
-func (k *call) exit() {
-	if k.places != nil {
-		k.places.ReleasePermit()
 	}
 }

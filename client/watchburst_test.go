@@ -148,3 +148,19 @@ func TestWatchSharesAPositionOnlyIfThatServesIt(t *testing.T) {
 		})
 	}
 }
+
+func TestThousandsOfMirrorsOpenWithinTheirDeadline(t *testing.T) {
+	linktest.Large(t)
+	eachWayFromAfar(t, func(t *testing.T, ks *client.Keyspace) {
+		ctx := within(t, time.Minute)
+		mirrors := openTogether(t, 2000, func(i int) (*client.Mirror, error) {
+			return ks.Mirror(ctx, client.MirrorConfig{Prefix: fmt.Sprint(i%10, "/")})
+		})
+		defer closeAll(mirrors)
+		r, err := ks.Put(ctx, "0/key", nil)
+		must(t, err)
+		for i := 0; i < len(mirrors); i += 10 {
+			must(t, mirrors[i].Await(ctx, r))
+		}
+	})
+}

@@ -38,7 +38,7 @@ func Observe(reg prometheus.Registerer) (client.Observer, error) {
 type metrics struct {
 	calls                                *prometheus.HistogramVec
 	route, failures, rejected, fallbacks *prometheus.CounterVec
-	hedges, changes, sampled             *prometheus.CounterVec
+	hedges, changes, sampled, rejections *prometheus.CounterVec
 	retries, refused, joined             prometheus.Counter
 	unordered, lost                      prometheus.Counter
 	breaker                              *prometheus.GaugeVec
@@ -56,24 +56,25 @@ func newMetrics() *metrics {
 			Name: "kv_client_call_seconds", Help: "Call latency, including all attempts",
 			Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10},
 		}, []string{"op", "level", "outcome"}),
-		route:     counter("kv_client_route_total", "Attempts, by node", "node"),
-		failures:  counter("kv_client_failures_total", "Failed attempts, by error class", "kind"),
-		retries:   single("kv_client_retries_total", "Retries after an attempt that a node had accepted"),
-		refused:   single("kv_client_retries_refused_total", "Calls that failed because the retry budget was exhausted"),
-		rejected:  counter("kv_client_bulkhead_rejections_total", "Attempts rejected by the bulkhead, which limits the concurrent calls per node and keyspace", "node"),
-		breaker:   prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "kv_client_breaker_state", Help: "State of a node's circuit breaker: 0 closed, 1 half-open, 2 open; absent until it first changes"}, []string{"node"}),
-		changes:   counter("kv_client_breaker_changes_total", "Transitions of a node's circuit breaker, by new state", "node", "to"),
-		fallbacks: counter("kv_client_fallbacks_total", "Gets served by a fallback, by its kind", "kind"),
-		hedges:    counter("kv_client_hedges_total", "Hedged reads, by whether the second request finished first", "won"),
-		sampled:   counter("kv_client_sampled_reads_total", "Reads that were sampled for staleness, by the result: fresh, stale or unknown", "level", "result"),
-		joined:    single("kv_client_joined_total", "Reads that shared the response of an identical read in flight"),
-		unordered: single("kv_client_unordered_total", "Calls without a session that gave up the order across keys"),
-		lost:      single("kv_client_lost_total", "Times that a group had lost writes which calls without a session had seen"),
+		route:      counter("kv_client_route_total", "Attempts, by node", "node"),
+		failures:   counter("kv_client_failures_total", "Failed attempts, by error class", "kind"),
+		retries:    single("kv_client_retries_total", "Retries after an attempt that a node had accepted"),
+		refused:    single("kv_client_retries_refused_total", "Calls that failed because the retry budget was exhausted"),
+		rejected:   counter("kv_client_bulkhead_rejections_total", "Attempts rejected by the bulkhead, which limits the concurrent calls per node and keyspace", "node"),
+		rejections: counter("kv_client_rejections_total", "Calls that failed with Overloaded or CircuitOpen, by the limit that rejected them: admission, bulkhead or circuit in the client, or node", "cause"),
+		breaker:    prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "kv_client_breaker_state", Help: "State of a node's circuit breaker: 0 closed, 1 half-open, 2 open; absent until it first changes"}, []string{"node"}),
+		changes:    counter("kv_client_breaker_changes_total", "Transitions of a node's circuit breaker, by new state", "node", "to"),
+		fallbacks:  counter("kv_client_fallbacks_total", "Gets served by a fallback, by its kind", "kind"),
+		hedges:     counter("kv_client_hedges_total", "Hedged reads, by whether the second request finished first", "won"),
+		sampled:    counter("kv_client_sampled_reads_total", "Reads that were sampled for staleness, by the result: fresh, stale or unknown", "level", "result"),
+		joined:     single("kv_client_joined_total", "Reads that shared the response of an identical read in flight"),
+		unordered:  single("kv_client_unordered_total", "Calls without a session that gave up the order across keys"),
+		lost:       single("kv_client_lost_total", "Times that a group had lost writes which calls without a session had seen"),
 	}
 }
 
 func (m *metrics) all() []prometheus.Collector {
-	return []prometheus.Collector{m.calls, m.route, m.failures, m.retries, m.refused, m.rejected, m.breaker, m.changes, m.fallbacks, m.hedges, m.joined, m.unordered, m.lost, m.sampled}
+	return []prometheus.Collector{m.calls, m.route, m.failures, m.retries, m.refused, m.rejected, m.rejections, m.breaker, m.changes, m.fallbacks, m.hedges, m.joined, m.unordered, m.lost, m.sampled}
 }
 
 // states has the values of kv_client_breaker_state.
@@ -101,7 +102,8 @@ func (m *metrics) observer() client.Observer {
 				m.retries.Inc()
 			}
 		},
-		Rejected: func(node, _ string) { m.rejected.WithLabelValues(node).Inc() },
+		Rejected:  func(node, _ string) { m.rejected.WithLabelValues(node).Inc() },
+		Rejection: func(e client.RejectionEvent) { m.rejections.WithLabelValues(string(e.Cause)).Inc() },
 		Breaker: func(e client.BreakerEvent) {
 			m.breaker.WithLabelValues(e.Node).Set(states[e.To])
 			m.changes.WithLabelValues(e.Node, string(e.To)).Inc()

@@ -324,9 +324,10 @@ func (l *loaded) terms() (sum uint64) {
 }
 
 func (l *loaded) checkOverload(factor int) {
-	const seconds = 10
+	const onset, seconds = 3 * time.Second, 10 // the goal excludes the onset
 	t, terms := l.t, l.terms()
 	before := l.offer(0.4, 3*time.Second)
+	l.offer(float64(factor), onset)
 	l.attempts.Store(0)
 	l.succeeded.Store(0)
 	during := l.offer(float64(factor), seconds*time.Second)

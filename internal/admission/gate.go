@@ -1,19 +1,19 @@
-// Package admission rejects work that cannot finish in time, before it uses a link or a disk. Clients and nodes apply
+// Package admission keeps a bottleneck busy, but not so busy that calls miss their deadlines. Clients and nodes apply
 // the same rule (ADR 0019).
 //
-// A [Gate] measures how many bytes its calls have finished in the last second. It admits a call if, at that rate, the
-// call and those in progress finish within a second, and within half of the call's time. Other calls wait in order of
-// arrival, and are rejected while they still have more time than a call usually takes. Each finished call makes room
-// for two, so a gate quickly widens until it finds the bottleneck, wherever that is.
+// A [Gate] is open until a call takes much longer than the recent minimum. It then limits the bytes in progress, so that
+// admitted calls take about half of their timeout (window.go). Other calls wait. None is rejected before it has waited
+// for half of its timeout (queue.go). The rules read no clock; this file adds the time, the lock and the contexts.
 package admission
 
 import (
 	"context"
-	"math"
+	"errors"
 	"sync"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/store"
 )
 
 const (
@@ -22,143 +22,189 @@ const (
 	Small = 4 << 10
 	// Usual is the size of a call whose bytes are not known in advance. It counts like the recent calls of its gate.
 	Usual = -1
-	// cautious is like Usual, but counts as cautiousBytes until a call was served.
-	cautious, cautiousBytes = -2, 32 << 10
 
-	// horizon is both the time over which the rate is measured, and the most work that may be in progress.
-	horizon = time.Second
-	// callBytes is what a call costs in addition to its data. All writes that a client may have in progress
-	// must fit into leastBytes if they are tiny: on a slow disk, fewer of them would finish no sooner.
-	callBytes = 64
-	// leastBytes may always be in progress. The slowest supported link needs half a second for them.
-	leastBytes = 16 << 10
-	// trustedBytes may be in progress while nothing shows that calls are slow. The rate of a gate with little to do
-	// says little about its capacity.
-	trustedBytes = 1 << 20
-	// mostBytes bounds the memory of the calls in progress, however fast they are.
-	mostBytes = 16 << 20
-	// memory is how long a gate remembers a slow or rejected call.
-	memory = 4 * time.Second
-	// stallTime is how long no call may finish or advance before those in progress stop counting. They then wait for
-	// something else than a bottleneck, such as a majority, and must not hold up calls that can be served.
-	stallTime = 3 * deadline.Poll
+	// sweepInterval is the time between two checks of the waiting calls.
+	sweepInterval = 50 * time.Millisecond
+	// noTimeout stands for the timeout of a call that has none.
+	noTimeout = 1000 * time.Hour
 )
 
-// Gate admits the calls that share a bottleneck. The zero value is ready for concurrent use.
+// ErrGaveUp is the result of EnterWhile when its caller no longer wants to wait.
+var ErrGaveUp = errors.New("the call has stopped waiting")
+
+// Owner says in an error who has rejected a call.
+type Owner string
+
+// The owners of gates.
+const (
+	Client Owner = "the client"
+	Node   Owner = "the node"
+)
+
+// Limits configures a Gate.
+type Limits struct {
+	Owner Owner
+	// Calls limits the number of calls in progress, unless it is 0.
+	Calls int
+	// CallsOnly makes Calls the only limit, however slow the calls are.
+	CallsOnly bool
+}
+
+// Gate admits the calls that share a bottleneck. It is safe for concurrent use.
 type Gate struct {
-	// maxCalls also limits the number of calls in progress, unless it is 0.
-	maxCalls int
+	mu       sync.Mutex
+	queue    queue
+	sweeping bool
+}
 
-	mu sync.Mutex
-	// calls are in progress. bytes counts those of them that were admitted since the last of the stalls.
-	calls, bytes, stalls int
-	// finished is the sum of the bytes of served calls at finishedAt. It decays with the horizon as its time constant.
-	finished   float64
-	finishedAt time.Time
-	// These are moving averages over recent calls, except that usualTime rises immediately.
-	usualSize int
-	usualTime time.Duration
-
-	// advancedAt is when a call last advanced or was served, and slowAt when it did so slowly.
-	advancedAt, slowAt time.Time
-	// busyAt is when the gate stopped being idle, or last found its calls stalled.
-	busyAt, rejectedAt time.Time
-	queue
+// NewGate returns an open gate.
+func NewGate(limits Limits) *Gate {
+	return &Gate{queue: newQueue(limits)}
 }
 
 // Ticket belongs to an admitted call. The zero value belongs to none, and its methods do nothing.
 type Ticket struct {
-	// Size is the size of the call. It remains Usual while calls are slow, because a wrong guess would be costly.
-	Size         int
-	gate         *Gate
-	cost, stalls int
-	began        time.Time
-	// allowed is the time in which the call should finish.
-	allowed time.Duration
-	// watched is set if enough was in progress for later calls to wait.
-	watched bool
+	// Size is the size of the call. It remains Usual if the gate has no estimate, or if a wrong one would be costly.
+	Size int
+	gate *Gate
+	call call
 }
 
-// Enter waits until a call with size bytes is admitted. The caller must then call Served or Leave. The error is
+func newCall(ctx context.Context, size int, now time.Time) call {
+	end, ok := ctx.Deadline()
+	if !ok {
+		end = now.Add(noTimeout)
+	}
+	return call{size: size, timeout: max(end.Sub(now), 1), end: end, soft: deadline.IsSoft(ctx)}
+}
+
+// ticket returns the ticket of an admitted call. mu must be held.
+func (g *Gate) ticket(c call) Ticket {
+	t := Ticket{Size: c.size, gate: g, call: c}
+	if c.size == Usual && g.queue.window.limit == 0 {
+		t.Size = g.queue.usualSize
+	}
+	return t
+}
+
+// Enter waits until a call with size bytes is admitted. The caller must then call Served, Done or Leave. The error is
 // Overloaded, or Unavailable if the call was canceled or no call has advanced while it waited.
 func (g *Gate) Enter(ctx context.Context, size int) (Ticket, error) {
-	end, limited := ctx.Deadline()
+	return g.EnterWhile(ctx, size, nil)
+}
+
+// EnterWhile is Enter for a caller that may stop waiting. patience is called when the wait begins, and again whenever
+// the time that it has returned is over. If that time is not positive, the error is ErrGaveUp.
+func (g *Gate) EnterWhile(ctx context.Context, size int, patience func(waited time.Duration) time.Duration) (Ticket, error) {
+	now := time.Now()
+	c := newCall(ctx, size, now)
+	g.mu.Lock()
+	if g.queue.arrive(&c, now) {
+		defer g.mu.Unlock()
+		return g.ticket(c), nil
+	}
+	done := make(chan struct{})
+	w := g.queue.enqueue(c, now, func() { close(done) })
+	if !g.sweeping {
+		g.sweeping = true
+		time.AfterFunc(sweepInterval, g.sweep)
+	}
+	g.mu.Unlock()
+
+	g.await(ctx, done, patience)
+	return g.endWait(ctx, w)
+}
+
+// await returns when the call has left the queue, or ctx or the caller's patience has ended.
+func (g *Gate) await(ctx context.Context, done <-chan struct{}, patience func(time.Duration) time.Duration) {
+	began := time.Now()
+	defer deadline.ExtendWhile(ctx, g.advancing)()
+	for {
+		var again <-chan time.Time
+		if patience != nil {
+			more := patience(time.Since(began))
+			if more <= 0 {
+				return
+			}
+			again = time.After(more)
+		}
+		select {
+		case <-again:
+		case <-done:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// endWait takes the call out of the queue if it is still there, and returns the result of its wait.
+func (g *Gate) endWait(ctx context.Context, w *waiter) (Ticket, error) {
 	g.mu.Lock()
 	now := time.Now()
-	t := g.arrive(now, size)
-	if limited {
-		t.allowed = min(horizon, end.Sub(now)/2)
+	switch err := ctx.Err(); {
+	case w.left:
+	case err == nil:
+		w.leave(ErrGaveUp)
+	case errors.Is(err, context.Canceled):
+		w.leave(store.Expired(ctx, "earlier calls"))
+	default:
+		g.queue.timeOut(w, now)
 	}
-	if len(g.waiting) == 0 && g.fits(&t, now) {
-		g.admit(&t, now)
-		g.mu.Unlock()
-		return t, nil
-	}
-	w := g.enqueue(t, now, end, deadline.IsSoft(ctx))
+	g.queue.dispatch(now)
+	t := g.ticket(w.call)
 	g.mu.Unlock()
-	return g.await(ctx, w)
+
+	if w.err != nil {
+		return Ticket{}, w.err
+	}
+	if w.soft && g.advancing(w.arrivedAt()) {
+		deadline.Renew(ctx)
+	}
+	return t, nil
 }
 
 // Resume admits a call immediately, because it continues work that a rejection would waste.
-func (g *Gate) Resume(size int) Ticket {
+func (g *Gate) Resume(ctx context.Context, size int) Ticket {
+	now := time.Now()
+	c := newCall(ctx, size, now)
+	c.resumed = true
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	now := time.Now()
-	t := g.arrive(now, size)
-	g.admit(&t, now)
-	return t
+	g.queue.window.age(now)
+	g.queue.start(&c, now)
+	return g.ticket(c)
 }
 
-// arrive returns the ticket of a new call, which is not admitted yet.
-func (g *Gate) arrive(now time.Time, size int) Ticket {
-	if g.calls == 0 {
-		g.busyAt = now
-	}
-	t := Ticket{Size: size, gate: g, cost: callBytes + size, allowed: horizon}
-	if size == cautious && g.finishedAt.IsZero() {
-		t.cost = cautiousBytes
-	} else if size < 0 {
-		t.cost = callBytes + g.usualSize
-		if g.usualTime < horizon/5 && !g.finishedAt.IsZero() {
-			t.Size = g.usualSize
-		}
-	}
-	return t
-}
-
-// fits is the rule of admission.
-func (g *Gate) fits(t *Ticket, now time.Time) bool {
-	switch total := g.bytes + t.cost; {
-	case g.maxCalls > 0 && g.calls >= g.maxCalls:
-		return false
-	case g.bytes == 0, total <= leastBytes, total <= trustedBytes && now.Sub(g.slowAt) >= memory:
-		return true
-	default:
-		return total <= mostBytes && g.finishes(total, t.allowed, now)
+// sweep repeats while calls wait.
+func (g *Gate) sweep() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.queue.sweep(time.Now())
+	g.sweeping = len(g.queue.waiting) > 0
+	if g.sweeping {
+		time.AfterFunc(sweepInterval, g.sweep)
 	}
 }
 
-// finishes reports whether so many bytes finish within d at the current rate.
-func (g *Gate) finishes(bytes int, d time.Duration, now time.Time) bool {
-	return float64(bytes) <= g.recentBytes(now)*float64(d)/float64(horizon)
+// advancing reports whether a call has advanced recently, and since the given time.
+func (g *Gate) advancing(since time.Time) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.queue.window.advancedAt.After(since) && !g.queue.stalled(time.Now())
 }
 
-func (g *Gate) recentBytes(now time.Time) float64 {
-	return g.finished * math.Exp(-float64(now.Sub(g.finishedAt))/float64(horizon))
-}
-
-func (g *Gate) overloaded(now time.Time) bool { return now.Sub(g.rejectedAt) < memory }
-
-func (g *Gate) admit(t *Ticket, now time.Time) {
-	g.calls++
-	g.bytes += t.cost
-	t.began, t.stalls, t.watched = now, g.stalls, t.cost > Small || g.bytes > leastBytes-Small
+// Advance notes that the data of a late call is moving.
+func (g *Gate) Advance() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.queue.advance(time.Now())
 }
 
 // Watch returns the context for the work of the call. With deadline.Extend, the work shows the gate that it is slow and
 // not stalled. The caller must call free when the work has returned.
 func (t *Ticket) Watch(ctx context.Context) (_ context.Context, free func()) {
-	if !t.watched {
+	if t.call.cost <= Small && t.call.load <= leastBytes-Small { // no later call waits for this one
 		return ctx, func() {}
 	}
 	g, watched := t.gate, deadline.With(ctx, time.Time{})
@@ -166,53 +212,43 @@ func (t *Ticket) Watch(ctx context.Context) (_ context.Context, free func()) {
 	return watched, watched.Free
 }
 
-// Advance notes that the data of a late call is moving.
-func (g *Gate) Advance() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.advancedAt = time.Now()
-	g.slowAt = g.advancedAt
-}
+// ending says how an admitted call has ended.
+type ending int
+
+const (
+	// served means that the call has passed the bottleneck.
+	served ending = iota
+	// rejected means that a later limit has rejected the call. The path is busy, and not stalled.
+	rejected
+	// abandoned means that the call has failed or timed out.
+	abandoned
+)
 
 // Served releases a call that has passed the bottleneck with size bytes.
-func (t *Ticket) Served(size int) { t.release(true, size) }
+func (t *Ticket) Served(size int) { t.release(served, size) }
 
-// Leave releases a call that says nothing about the rate. It does nothing after Served.
-func (t *Ticket) Leave() { t.release(false, 0) }
+// Leave releases a call that was not served. It does nothing if the call was released before.
+func (t *Ticket) Leave() { t.release(abandoned, 0) }
 
-// weight returns how much a served call adds to the rate. A late one counts less, because calls that share a link finish
-// together however long they took. One with a short timeout counts more, because it uses only a part of the horizon.
-func (t *Ticket) weight(took time.Duration) float64 {
-	allowed := float64(max(t.allowed, 1))
-	return min(allowed/float64(max(took, 1)), float64(horizon)/allowed, 2)
+// Done releases a call with size bytes that has ended with err. A failed condition takes as much work as a success.
+func (t *Ticket) Done(size int, err error) {
+	switch e := store.AsError(err); {
+	case e == nil, e.Code == store.Conflict, e.Code == store.NotFound:
+		t.release(served, size)
+	case e.Code == store.Overloaded:
+		t.release(rejected, 0)
+	default:
+		t.release(abandoned, 0)
+	}
 }
 
-func (t *Ticket) release(served bool, size int) {
+func (t *Ticket) release(how ending, size int) {
 	g := t.gate
 	if g == nil {
 		return
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	now := time.Now()
-	if g.calls--; t.stalls == g.stalls {
-		g.bytes -= t.cost
-	}
-	took := now.Sub(t.began)
-	if served || took > g.usualTime && !g.stalled(now) { // calls that time out must raise it, too
-		g.usualTime = max(took, g.usualTime+(took-g.usualTime)/4)
-	}
-	if served {
-		credit := float64(callBytes+size) * t.weight(took)
-		if took > t.allowed/2 || size > Small && took > t.allowed/16 { // many clients may share the link
-			g.slowAt = now
-		}
-		if g.finishedAt.IsZero() {
-			g.usualSize = size
-		}
-		g.finished, g.finishedAt, g.advancedAt = g.recentBytes(now)+credit, now, now
-		g.usualSize += (size - g.usualSize) / 4
-	}
+	g.queue.finish(&t.call, how, size, time.Now())
 	*t = Ticket{}
-	g.dispatch(now)
 }

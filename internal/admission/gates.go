@@ -15,8 +15,8 @@ type Gates[K comparable] struct {
 	pruneAt int
 }
 
-// Of returns the gate of a key. A new gate admits at most maxCalls calls at a time, unless that is 0.
-func (s *Gates[K]) Of(key K, maxCalls int) *Gate {
+// Of returns the gate of a key. limits apply if the gate is new.
+func (s *Gates[K]) Of(key K, limits Limits) *Gate {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if g := s.all[key]; g != nil {
@@ -29,14 +29,7 @@ func (s *Gates[K]) Of(key K, maxCalls int) *Gate {
 		maps.DeleteFunc(s.all, func(_ K, g *Gate) bool { return g.idle() })
 		s.pruneAt = 2 * len(s.all)
 	}
-	g := &Gate{maxCalls: maxCalls}
-	for _, other := range s.all { // they may share a link, so a new gate is as wary as they are
-		other.mu.Lock()
-		if other.slowAt.After(g.slowAt) {
-			g.slowAt = other.slowAt
-		}
-		other.mu.Unlock()
-	}
+	g := NewGate(limits)
 	s.all[key] = g
 	return g
 }
@@ -44,5 +37,5 @@ func (s *Gates[K]) Of(key K, maxCalls int) *Gate {
 func (g *Gate) idle() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.calls == 0
+	return g.queue.calls == 0
 }

@@ -1,9 +1,7 @@
 package admission
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,183 +10,277 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-const (
-	// sweepInterval is the time between two checks of the waiting calls.
-	sweepInterval = 50 * time.Millisecond
-	// fewCalls at a gate are no overload, however slow they are.
-	fewCalls = 3
-)
+// stallTime is how long no call may finish or advance before those in progress stop counting. They then wait for
+// something else than a bottleneck, such as a majority, and must not hold up calls that can be served.
+const stallTime = 3 * deadline.Poll
 
-// queue holds the calls that wait at a gate.
-type queue struct {
-	// waiting may include calls that have left, but does not begin with one.
-	waiting      []*waiter
-	waitingBytes int
-	sweeping     bool
-	// batch is how many calls were present when a soft deadline first had to extend, or 0.
-	batch int
+var errStalled = &store.Error{
+	Code: store.Unavailable, Msg: "timed out waiting for earlier calls, which make no progress", Cause: context.DeadlineExceeded,
 }
 
+// queue decides which calls start, wait and are rejected. It reads no clock and takes no lock.
+type queue struct {
+	limits Limits
+	window window
+	// calls are in progress.
+	calls int
+	// waiting is in order of arrival, and has not been empty since waitingSince. It may include calls that have
+	// left, but not at its ends.
+	waiting      []*waiter
+	waitingSince time.Time
+
+	// usualSize is a moving average over recent calls, or Usual.
+	usualSize int
+	// longest is the most time that a recent call has taken.
+	longest estimate[time.Duration]
+	// countedFrom is when the window last counted no call.
+	countedFrom time.Time
+	// overdueAt is when a call last finished after half of its timeout, and rejectedAt when one was last rejected.
+	// They change only which waiting call is next.
+	overdueAt, rejectedAt time.Time
+	growth                growth
+}
+
+// growth tells an overload from a batch or a pool of workers, whose number of calls stops growing. Calls with soft
+// deadlines need this evidence, because they never run out of time.
+type growth struct {
+	// from is how many calls were present when one with a soft deadline became overdue, or 0.
+	from int
+	// at is when there were last a quarter more.
+	at time.Time
+}
+
+func newQueue(limits Limits) queue { return queue{limits: limits, usualSize: Usual} }
+
+// waiter is a call that waits.
 type waiter struct {
-	ticket  Ticket
-	arrived time.Time
-	// end is the deadline. It is zero if there is none.
-	end time.Time
-	// soft is set if the deadline may extend, and overdue once the call depends on that.
-	soft, overdue bool
-	// done is closed when left is set. The call was admitted if err is nil.
-	done chan struct{}
+	call
+	// left is set when the call leaves the queue, and wake is called. The call was admitted if err is nil.
 	left bool
+	wake func()
 	err  error
 }
 
-// enqueue makes a call wait. Once the gate is overloaded, it rejects a call immediately if the queue is too long for it.
-//
-// Soft deadlines extend in the queue until the gate is overloaded. A queue that keeps growing counts as overload. The
-// queue of a batch or a pool of workers stops growing, so their calls succeed even on a slow link.
-func (g *Gate) enqueue(t Ticket, now, end time.Time, soft bool) *waiter {
-	w, ahead := &waiter{ticket: t, arrived: now, end: end, soft: soft, done: make(chan struct{})}, g.waitingBytes
-	if len(g.waiting) == 0 {
-		g.batch = 0
-	} else if g.batch > 0 && g.calls+len(g.waiting) >= max(g.batch*5/4, fewCalls) && !g.stalled(now) {
-		g.rejectedAt = now
+func (w *waiter) leave(err error) {
+	w.left = true
+	w.err = err
+	w.wake()
+}
+
+// arrive starts a call if it need not wait, and reports whether it has.
+func (q *queue) arrive(c *call, now time.Time) bool {
+	if len(q.waiting) > 0 {
+		return false
 	}
-	g.waitingBytes += t.cost
-	// The rate of the last second does not predict a longer wait.
-	if spare := g.spareTime(w, now); g.overloaded(now) && spare < 2*horizon && !g.finishes(ahead, spare, now) {
-		g.remove(w, g.overload(now))
-		return w
+	if q.calls == 0 && now.Sub(q.window.advancedAt) >= memory {
+		*q = newQueue(q.limits)
 	}
-	g.waiting = append(g.waiting, w)
-	if !g.sweeping {
-		g.sweeping = true
-		time.AfterFunc(sweepInterval, g.sweep)
+	q.window.age(now)
+	if !q.fits(c) {
+		return false
 	}
+	q.start(c, now)
+	return true
+}
+
+// enqueue makes a call wait. While calls wait, sweep must be called at each sweepInterval.
+func (q *queue) enqueue(c call, now time.Time, wake func()) *waiter {
+	if len(q.waiting) == 0 {
+		q.waitingSince = now
+	}
+	w := &waiter{call: c, wake: wake}
+	q.waiting = append(q.waiting, w)
+	q.window.neededAt = now
+	q.dispatch(now)
 	return w
 }
 
-// spareTime returns how much longer a call may wait.
-func (g *Gate) spareTime(w *waiter, now time.Time) time.Duration {
-	if w.end.IsZero() {
-		return time.Hour
-	}
-	// A quick call keeps a wide margin, because its time may still grow to the allowed one.
-	allowed := w.ticket.allowed
-	need := max(allowed/4, min(4*g.usualTime, allowed*7/5))
-	if !w.soft {
-		need = max(need, g.usualTime*5/4)
-	}
-	return w.end.Sub(now) - need
-}
-
-func (g *Gate) await(ctx context.Context, w *waiter) (Ticket, error) {
-	select {
-	case <-w.done:
-		return w.ticket, w.err
-	default:
-	}
-	if w.soft {
-		defer deadline.ExtendWhile(ctx, g.advancing)()
-	}
-	select {
-	case <-w.done:
-	case <-ctx.Done():
-		g.abandon(ctx, w)
-	}
-	if w.err == nil && w.overdue && g.advancing(w.arrived) {
-		deadline.Renew(ctx)
-	}
-	return w.ticket, w.err
-}
-
-// advancing reports whether a call has advanced recently, and since the given time.
-func (g *Gate) advancing(since time.Time) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.advancedAt.After(since) && time.Since(g.advancedAt) < stallTime
-}
-
-// abandon removes a call whose context has ended, unless it has just left the queue.
-func (g *Gate) abandon(ctx context.Context, w *waiter) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	now := time.Now()
+// cost returns the bytes that a call counts. Until one was served, a call of unknown size fills the least window.
+func (q *queue) cost(c *call) int {
 	switch {
-	case w.left:
-	case errors.Is(ctx.Err(), context.Canceled):
-		g.remove(w, store.Expired(ctx, "earlier calls"))
-	default:
-		g.reject(w, now)
+	case c.size != Usual:
+		return callBytes + c.size
+	case q.usualSize != Usual:
+		return callBytes + q.usualSize
 	}
-	g.dispatch(now)
+	return leastBytes
 }
 
-// dispatch admits waiting calls in order, as far as they fit.
-func (g *Gate) dispatch(now time.Time) {
-	for len(g.waiting) > 0 {
-		if w := g.waiting[0]; !g.expire(w, now) {
-			if !g.fits(&w.ticket, now) {
-				return
-			}
-			g.admit(&w.ticket, now)
-			g.remove(w, nil)
+func (q *queue) fits(c *call) bool {
+	if q.limits.Calls > 0 && q.calls >= q.limits.Calls {
+		return false
+	}
+	return q.limits.CallsOnly || q.window.fits(c, q.cost(c))
+}
+
+func (q *queue) start(c *call, now time.Time) {
+	if q.window.bytes == 0 {
+		q.countedFrom = now
+	}
+	q.calls++
+	q.window.start(c, q.cost(c), now)
+}
+
+// finish releases a call that has ended with size bytes.
+func (q *queue) finish(c *call, how ending, size int, now time.Time) {
+	if how != abandoned {
+		q.advance(now)
+	}
+	if how == served && q.usualSize == Usual {
+		q.usualSize = size
+	} else if how == served {
+		q.usualSize += (size - q.usualSize) / 4
+	}
+	if c.number > q.window.forgotten {
+		q.noteTime(c, how, now)
+	}
+	q.calls--
+	q.window.finish(c, how == served, now)
+	q.dispatch(now)
+}
+
+// noteTime updates the estimates by which waiting calls are ordered and rejected.
+func (q *queue) noteTime(c *call, how ending, now time.Time) {
+	took := now.Sub(c.admittedAt)
+	if took > q.longest.value || (how == served && now.Sub(q.longest.at) >= longQueue) {
+		q.longest = estimate[time.Duration]{took, now}
+	}
+	if c.overdue(now) {
+		q.overdueAt = now
+	}
+}
+
+func (q *queue) stalled(now time.Time) bool { return now.Sub(q.window.advancedAt) >= stallTime }
+
+// advance notes that a call has finished, or that its data has moved.
+func (q *queue) advance(now time.Time) {
+	q.forgetStalled(now)
+	q.window.advancedAt = now
+}
+
+// forgetStalled stops counting the calls in progress if none has advanced for stallTime.
+func (q *queue) forgetStalled(now time.Time) {
+	if q.stalled(now) && now.Sub(q.countedFrom) >= stallTime {
+		q.window.forget()
+	}
+}
+
+// dispatch starts waiting calls as far as they fit.
+func (q *queue) dispatch(now time.Time) {
+	for {
+		q.trim(now)
+		w := q.next(now)
+		if w == nil || !q.fits(&w.call) {
+			return
 		}
-		g.waiting[0] = nil
-		g.waiting = g.waiting[1:]
+		q.start(&w.call, now)
+		w.leave(nil)
 	}
 }
 
-// sweep makes the decisions that depend only on time. It repeats while calls wait.
-func (g *Gate) sweep() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	now := time.Now()
-	if g.stalled(now) && now.Sub(g.busyAt) >= stallTime {
-		g.bytes, g.stalls, g.busyAt, g.slowAt = 0, g.stalls+1, now, time.Time{}
+// next returns the call whose turn it is, or nil. That is the oldest. But during an overload the oldest would always
+// start just before its deadline, so then it is the newest. If that is short of time too, the place is left to a call
+// that has yet to arrive.
+func (q *queue) next(now time.Time) *waiter {
+	if len(q.waiting) == 0 {
+		return nil
 	}
-	g.waiting = slices.DeleteFunc(g.waiting, func(w *waiter) bool { return g.expire(w, now) })
-	g.dispatch(now)
-	if g.sweeping = len(g.waiting) > 0; g.sweeping {
-		time.AfterFunc(sweepInterval, g.sweep)
+	oldest, newest := q.waiting[0], q.waiting[len(q.waiting)-1]
+	overloaded := oldest.overdue(now) || now.Sub(q.overdueAt) < calmTime
+	if !overloaded || oldest.soft || oldest.timeLeft(now) >= 2*q.longest.value {
+		return oldest
+	}
+	short := !newest.soft && newest.timeLeft(now) < min(q.needed(newest), newest.timeout*9/10)
+	if short && q.calls > 0 && now.Sub(q.rejectedAt) < calmTime {
+		return nil
+	}
+	return newest
+}
+
+// needed returns the time that a call should have left when it starts.
+func (q *queue) needed(w *waiter) time.Duration { return max(q.longest.value*3/2, w.slowAfter(0)/8) }
+
+// trim removes the calls that have left, or must leave, from both ends of the queue.
+func (q *queue) trim(now time.Time) {
+	for len(q.waiting) > 0 && q.expire(q.waiting[0], now) {
+		q.waiting[0] = nil
+		q.waiting = q.waiting[1:]
+	}
+	for last := len(q.waiting) - 1; last >= 0 && q.expire(q.waiting[last], now); last-- {
+		q.waiting[last] = nil
+		q.waiting = q.waiting[:last]
+	}
+	if len(q.waiting) == 0 {
+		q.growth.from = 0
 	}
 }
 
-func (g *Gate) stalled(now time.Time) bool { return now.Sub(g.advancedAt) >= stallTime }
-
-// expire rejects a call that cannot wait any longer, and reports whether the call has left the queue.
-func (g *Gate) expire(w *waiter, now time.Time) bool {
-	switch {
-	case w.left || g.spareTime(w, now) >= 0:
-	case w.soft && !g.overloaded(now):
-		w.overdue, g.batch = true, cmp.Or(g.batch, g.calls+len(g.waiting))
-	default:
-		g.reject(w, now)
+// expire rejects an overdue call that would miss its deadline, and reports whether the call has left the queue.
+func (q *queue) expire(w *waiter, now time.Time) bool {
+	if !w.left && !w.soft && !q.stalled(now) && w.overdue(now) && w.timeLeft(now) < q.needed(w) {
+		q.reject(w, now)
 	}
 	return w.left
 }
 
-func (g *Gate) reject(w *waiter, now time.Time) {
-	if g.stalled(now) && now.Sub(w.arrived) >= stallTime {
-		g.remove(w, &store.Error{Code: store.Unavailable, Msg: "timed out waiting for earlier calls, which make no progress", Cause: context.DeadlineExceeded})
+// sweep makes the decisions that depend only on time.
+func (q *queue) sweep(now time.Time) {
+	if len(q.waiting) == 0 {
+		return
+	}
+	q.window.neededAt = now
+	q.forgetStalled(now)
+	if !q.stalled(now) && now.Sub(q.waitingSince) > q.waiting[0].slowAfter(0) {
+		q.window.backlogAt = now
+	}
+	q.window.age(now)
+	q.waiting = slices.DeleteFunc(q.waiting, func(w *waiter) bool { return q.expire(w, now) })
+	q.watchGrowth(now)
+	q.dispatch(now)
+}
+
+// watchGrowth rejects the overdue calls with soft deadlines when the number of calls has grown. Calls that arrive soon
+// afterwards may be the end of that overload, so they wait for one timeout at most.
+func (q *queue) watchGrowth(now time.Time) {
+	overdue := func(w *waiter) bool { return w.soft && w.overdue(now) }
+	first, present := slices.IndexFunc(q.waiting, overdue), q.calls+len(q.waiting)
+	if first < 0 || q.stalled(now) {
+		q.growth.from = 0
+		return
+	}
+	if q.growth.from == 0 {
+		q.growth.from = present
+	}
+	grew := present > q.growth.from+max(q.growth.from/4, 1)
+	if grew {
+		q.growth.at = now
+	}
+	oldest := q.waiting[first]
+	leftOver := oldest.timeLeft(now) <= 0 && oldest.arrivedAt().Sub(q.growth.at) < memory
+	if !grew && !leftOver {
+		return
+	}
+	q.growth.from = 0
+	for _, w := range q.waiting[first:] {
+		if overdue(w) {
+			q.reject(w, now)
+		}
+	}
+}
+
+// timeOut removes a call whose deadline has passed.
+func (q *queue) timeOut(w *waiter, now time.Time) {
+	if q.stalled(now) && now.Sub(w.arrivedAt()) >= stallTime {
+		w.leave(errStalled)
 	} else {
-		g.remove(w, g.overload(now))
+		q.reject(w, now)
 	}
 }
 
-// overload notes a rejection and returns its error.
-func (g *Gate) overload(now time.Time) error {
-	g.rejectedAt = now
-	return &store.Error{
-		Code: store.Overloaded, RetryAfter: horizon, Try: "fewer calls at a time, or a longer timeout",
-		Msg: fmt.Sprintf("the call would not finish in time, because earlier calls have %d kB left to process", (g.bytes+g.waitingBytes)/1000+1),
-	}
-}
-
-// remove ends the wait of a call.
-func (g *Gate) remove(w *waiter, err error) {
-	g.waitingBytes -= w.ticket.cost
-	if w.left, w.err = true, err; err != nil {
-		w.ticket = Ticket{}
-	}
-	close(w.done)
+func (q *queue) reject(w *waiter, now time.Time) {
+	q.rejectedAt = now
+	w.leave(&store.Error{
+		Code: store.Overloaded, RetryAfter: longQueue, Try: "fewer calls at a time, or a longer timeout",
+		Msg: fmt.Sprintf("%s rejected the call, because it would not finish in time behind earlier calls (%d in progress)", q.limits.Owner, q.calls),
+	})
 }

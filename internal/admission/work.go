@@ -2,7 +2,6 @@ package admission
 
 import (
 	"slices"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -48,7 +47,7 @@ func OfWrite(op store.Op, r *kvpb.WriteRequest) Work {
 	case size > Small:
 		return Work{LargeWrite, size}
 	case HasGets(r.GetTxn()):
-		return Work{ReadingWrite, cautious}
+		return Work{ReadingWrite, Usual}
 	case op == store.KeepAlive && !mutant.QueueKeepAlives:
 		return Work{KeepAlive, size}
 	case op == store.Revoke, op == store.OpenSession, op == store.CloseSession:
@@ -89,15 +88,4 @@ func SizeOf(p *store.Page) (size int) {
 		}
 	}
 	return size
-}
-
-// Done releases a call with size bytes that has ended with err. A failed condition takes as much work as a success.
-func (t *Ticket) Done(size int, err error) {
-	e := store.AsError(err)
-	if g := t.gate; g != nil && e != nil && e.Code == store.Overloaded { // a later gate is overloaded, so this one is too
-		g.mu.Lock()
-		g.rejectedAt = time.Now()
-		g.mu.Unlock()
-	}
-	t.release(e == nil || e.Code == store.Conflict || e.Code == store.NotFound, size)
 }

@@ -25,7 +25,7 @@ func (a *Account) Respond(ctx context.Context, conn net.Conn, size int, timeout 
 		return func() {}, nil
 	}
 	host, _, _ := net.SplitHostPort(socket.RemoteAddr().String())
-	gate, soft := a.budget.hosts.Of(host, 0), deadline.Soft(ctx, cmp.Or(timeout, 2*time.Second))
+	gate, soft := a.budget.hosts.Of(host, admission.Limits{Owner: admission.Node}), deadline.Soft(ctx, cmp.Or(timeout, 2*time.Second))
 	defer soft.Free()
 	defer deadline.ExtendWhile(soft, func(time.Time) bool {
 		if a.alive.Note(); size > Small && a.Scarce() { // the queue of one host must leave memory to others

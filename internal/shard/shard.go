@@ -8,6 +8,7 @@ package shard
 
 import (
 	"cmp"
+	"hash/maphash"
 	"slices"
 	"strings"
 
@@ -120,6 +121,16 @@ func (k Keyspace) Members(shard uint32) []string {
 		return nil
 	}
 	return k.Placement[shard]
+}
+
+var replicaSetSeed = maphash.MakeSeed()
+
+// ReplicaSet returns a number that is equal for groups with the same members. It is valid only within one process.
+func (k Keyspace) ReplicaSet(shard uint32) (set uint64) {
+	for _, node := range k.Members(shard) {
+		set += maphash.String(replicaSetSeed, node)
+	}
+	return set
 }
 
 // Topology is what one node knows of the cluster. It is immutable.

@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/failsafe-go/failsafe-go/bulkhead"
 	"github.com/failsafe-go/failsafe-go/circuitbreaker"
 
 	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
@@ -26,7 +26,7 @@ type Config struct {
 	Cluster, Near, Zone string
 	Breaker             health.Breaker
 	OnBreaker           func(node string, from, to circuitbreaker.State) // called when a circuit changes
-	Bulkhead            uint                                             // calls at a time for each node and keyspace; 0: no limit
+	Bulkhead            admission.Limits                                 // for each node and Compartment; the zero value is no limit
 }
 
 // Router knows the members and the leader of each group, and how nodes answer. All of that may be
@@ -53,9 +53,16 @@ type nodeState struct {
 	// lot is a random number that orders equally near nodes. So a client stays with one node in all groups, and
 	// different clients spread evenly.
 	lot       int
-	roundTrip time.Duration                     // smoothed, so that the order is stable; zero: unknown
-	distance  distance                          // that follows from it and the zones
-	bulkheads map[uint64]bulkhead.Bulkhead[any] // by keyspace
+	roundTrip time.Duration // smoothed, so that the order is stable; zero: unknown
+	distance  distance      // that follows from it and the zones
+	bulkheads map[Compartment]*admission.Gate
+}
+
+// Compartment identifies the calls that share a bulkhead at one node.
+type Compartment struct {
+	Keyspace uint64
+	// Class is 0 unless the calls of one class have a bulkhead of their own.
+	Class admission.Class
 }
 
 // New returns a router that knows no node yet.
@@ -143,8 +150,8 @@ func (r *Router) learn(t shard.Topology) error {
 	}
 	r.topology = t
 	maps.DeleteFunc(r.nodes, func(node string, p *nodeState) bool {
-		maps.DeleteFunc(p.bulkheads, func(keyspace uint64, _ bulkhead.Bulkhead[any]) bool {
-			_, there := t.KeyspaceByID(keyspace)
+		maps.DeleteFunc(p.bulkheads, func(c Compartment, _ *admission.Gate) bool {
+			_, there := t.KeyspaceByID(c.Keyspace)
 			return !there
 		})
 		_, there := t.ByName(node)
@@ -286,13 +293,13 @@ func (r *Router) Node(node string) *health.Node {
 
 // Admit returns a permit for an attempt at a node, and the bulkhead that it must enter. It returns
 // false if the node's circuit is open.
-func (r *Router) Admit(node string, keyspace uint64) (health.Permit, bulkhead.Bulkhead[any], bool) {
+func (r *Router) Admit(node string, c Compartment) (health.Permit, *admission.Gate, bool) {
 	r.mu.Lock()
 	n := r.state(node)
-	places := n.bulkheads[keyspace]
-	if places == nil && r.cfg.Bulkhead > 0 {
-		places = bulkhead.New[any](r.cfg.Bulkhead)
-		n.bulkheads[keyspace] = places
+	places := n.bulkheads[c]
+	if places == nil && r.cfg.Bulkhead.Calls > 0 {
+		places = admission.NewGate(r.cfg.Bulkhead)
+		n.bulkheads[c] = places
 	}
 	r.mu.Unlock()
 	p, ok := n.Admit()
@@ -304,7 +311,7 @@ func (r *Router) Admit(node string, keyspace uint64) (health.Permit, bulkhead.Bu
 func (r *Router) state(node string) *nodeState {
 	p := r.nodes[node]
 	if p == nil {
-		p = &nodeState{lot: rand.Int(), bulkheads: make(map[uint64]bulkhead.Bulkhead[any])}
+		p = &nodeState{lot: rand.Int(), bulkheads: make(map[Compartment]*admission.Gate)}
 		p.Node = health.New(node, node == r.cfg.Near, r.cfg.Breaker, func(from, to circuitbreaker.State) { r.cfg.OnBreaker(node, from, to) })
 		r.nodes[node] = p
 		r.updateDistances()

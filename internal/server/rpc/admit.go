@@ -236,8 +236,10 @@ func (s *kv) done(p *place, op string, err error, began time.Duration) {
 // lane identifies the writes that share an admission.Gate.
 type lane struct {
 	group store.GroupID
-	class admission.Class
-	w     store.W
+	// replicas is the replica set of a large write. Such writes share the links to those nodes, whatever their group.
+	replicas uint64
+	class    admission.Class
+	w        store.W
 }
 
 // admittedWrite executes a write once it can finish in time. A retry does not wait, because its caller needs the outcome.
@@ -245,13 +247,14 @@ func (s *kv) admittedWrite(ctx context.Context, at *place, c store.Command, deps
 	if work.Class.Urgent() || at.group == store.CatalogGroup {
 		return s.writeThroughGate(ctx, at, c, deps)
 	}
-	l := lane{at.group, work.Class, c.W}
+	l := lane{group: at.group, class: work.Class, w: c.W}
 	if work.Class == admission.LargeWrite {
-		l.group.Shard = 0 // the groups share the links of the node
+		l.group.Shard = 0
+		l.replicas = at.keyspace.ReplicaSet(at.group.Shard)
 	}
 	var ticket admission.Ticket
-	if gate := s.gates.Of(l, 0); c.Request.Retry {
-		ticket = gate.Resume(work.Size)
+	if gate := s.gates.Of(l, admission.Limits{Owner: admission.Node}); c.Request.Retry {
+		ticket = gate.Resume(ctx, work.Size)
 	} else if ticket, err = gate.Enter(ctx, work.Size); err != nil {
 		at.refused = ByLatency
 		return result, err

@@ -1,0 +1,209 @@
+package admission
+
+import "time"
+
+const (
+	// leastBytes may be in progress when a window closes. The slowest supported link needs half a second for them.
+	leastBytes = 16 << 10
+	// mostBytes bounds the memory of the calls in progress, however fast they are.
+	mostBytes = 16 << 20
+
+	// calmTime is how long no call must be slow before a window stops restraining its calls.
+	calmTime = 3 * time.Second
+	// probeTime replaces calmTime for calls that need over half of their timeout even on an idle path. More of them at
+	// a time are likely to miss their deadlines.
+	probeTime = 10 * time.Second
+	// memory is how long an estimate outlives its evidence.
+	memory = 4 * time.Second
+)
+
+// estimate is a value that is valid for a while after a call has confirmed it.
+type estimate[T any] struct {
+	value T
+	at    time.Time
+}
+
+// window limits the bytes in progress, but only after a call was late. It reads no clock and takes no lock.
+type window struct {
+	// limit is 0 while the window is open.
+	limit int
+	// bytes is the cost of the calls in progress, and lastCost that of the latest.
+	bytes, lastCost int
+	// Calls are numbered up to last. Those up to forgotten do not count.
+	last, forgotten int
+	// recent has the last calls, in the order of their numbers. It shows a queue before any late call has
+	// finished. The entries of finished calls are zero.
+	recent []call
+	// advancedAt is when a call was last served, or its data moved. Late calls show a queue only if that is recent.
+	// Otherwise they wait for something else, such as a majority.
+	advancedAt time.Time
+
+	// minima has the least time that recent calls of each size class have taken.
+	minima [sizeClasses]estimate[time.Duration]
+	// carried is the largest load that a recent call has met without being slow.
+	carried estimate[int]
+
+	// slowAt is when a call was last both late and slow.
+	slowAt time.Time
+	// neededAt is when a call last waited, or when the window closed. backlogAt is when calls had last been waiting
+	// for so long that opening the window would flood the bottleneck.
+	neededAt, backlogAt time.Time
+}
+
+// fits reports whether a call with this cost may start. It rounds the limit to whole calls.
+func (w *window) fits(c *call, cost int) bool {
+	switch {
+	case w.bytes == 0:
+		return true
+	case c.size != Usual && w.bytes+cost > mostBytes:
+		return false
+	}
+	return w.limit == 0 || w.bytes+cost/2 <= w.limit
+}
+
+// age opens a window that is no longer needed, and closes it if a call in progress has become late.
+func (w *window) age(now time.Time) {
+	if w.limit > 0 && now.Sub(w.neededAt) >= calmTime && now.Sub(w.slowAt) >= calmTime {
+		w.open()
+	}
+	passed := 0
+	for ; passed < len(w.recent); passed++ {
+		c := &w.recent[passed]
+		if c.number == 0 {
+			continue
+		}
+		if !w.showsQueue(c, now) {
+			break
+		}
+		w.close(now)
+	}
+	if passed == len(w.recent) {
+		w.recent = w.recent[:0] // keeps the array
+	} else {
+		w.recent = w.recent[passed:]
+	}
+}
+
+// showsQueue reports whether a call is late, although others have advanced since it began.
+func (w *window) showsQueue(c *call, now time.Time) bool {
+	return w.advancedAt.After(c.admittedAt) && now.Sub(c.admittedAt) > c.lateAfter(w.minima[c.class()].value)
+}
+
+// open removes the limit. The calls in progress close the window again only if they finish late.
+func (w *window) open() {
+	w.limit = 0
+	w.recent = w.recent[:0]
+}
+
+// close stops the growth of the bytes in progress. It leaves room for a second call, because one call is no queue.
+func (w *window) close(now time.Time) {
+	if w.limit > 0 {
+		return
+	}
+	w.limit = max(w.bytes, 2*w.lastCost, leastBytes)
+	if now.Sub(w.carried.at) < calmTime {
+		w.limit = max(w.limit, w.carried.value)
+	}
+	w.neededAt = now
+}
+
+// forget stops counting the calls in progress.
+func (w *window) forget() {
+	w.bytes = 0
+	w.forgotten = w.last
+	w.recent = w.recent[:0]
+}
+
+// start counts a call that was admitted.
+func (w *window) start(c *call, cost int, now time.Time) {
+	w.bytes += cost
+	w.lastCost = cost
+	w.last++
+	c.number = w.last
+	c.cost = cost
+	c.load = w.bytes
+	c.admittedAt = now
+	w.recent = append(w.recent, *c)
+}
+
+// finish releases a call, and learns from the time that it took.
+func (w *window) finish(c *call, served bool, now time.Time) {
+	if c.number <= w.forgotten {
+		return
+	}
+	took, least := max(now.Sub(c.admittedAt), 1), &w.minima[c.class()].value
+	before := *least
+	if served && !c.resumed {
+		w.measure(c, took, now)
+	}
+	w.age(now)
+	if w.showsQueue(c, now) {
+		w.close(now)
+	}
+	late, slow := took > c.lateAfter(*least), took > c.slowAfter(*least)
+	if late && slow && w.limit > 0 {
+		w.slowAt = now
+	}
+	w.bytes -= c.cost
+	if i := len(w.recent) - 1 - (w.last - c.number); i >= 0 {
+		w.recent[i] = call{}
+	}
+	if w.limit == 0 {
+		return
+	}
+
+	gain, calm := gainOf(took, c.target(*least)), now.Sub(w.slowAt)
+	switch {
+	case !served && !now.Before(c.end):
+		w.resize(c, 0)
+	case !served:
+		w.resize(c, min(gain, 1))
+	case *least <= before && !late && calm >= memory && now.Sub(w.backlogAt) >= memory:
+		w.open()
+	case took <= *least*5/2 && (calm >= probeTime || (calm >= calmTime && !slow)):
+		w.resize(c, 2)
+	default:
+		w.resize(c, gain)
+	}
+}
+
+// measure updates the estimates with a call that was served. An expired minimum rises only if the calls of this window
+// cannot have caused the delay. Otherwise a lasting queue would become the minimum.
+func (w *window) measure(c *call, took time.Duration, now time.Time) {
+	least := &w.minima[c.class()]
+	slow := took > c.slowAfter(least.value)
+	alone := (c.load == c.cost && c.number == w.last) || (w.limit > 0 && w.limit <= leastBytes)
+	calm := !slow && now.Sub(w.slowAt) >= calmTime
+	expired := now.Sub(least.at) >= memory
+	if least.value == 0 || took < least.value || (expired && (alone || calm)) {
+		least.value = took
+	}
+	if took <= least.value*5/4 {
+		least.at = now
+	}
+	if !slow && (c.load >= w.carried.value || now.Sub(w.carried.at) >= calmTime) {
+		w.carried = estimate[int]{c.load, now}
+	}
+}
+
+// gainOf returns how many calls may replace one that has taken so long: from two for an instant call, through one at
+// the target, down to none. The window shrinks faster than it grows, because a missed deadline wastes work.
+func gainOf(took, target time.Duration) float64 {
+	spare := 1 - float64(took)/float64(target)
+	if spare < 0 {
+		spare *= 3
+	}
+	return max(1+spare, 0)
+}
+
+// resize replaces the share of a finished call by gain times as much. The limit grows only as far as the load that
+// the call has met justifies. It keeps room for what the slowest link carries in the call's time.
+func (w *window) resize(c *call, gain float64) {
+	limit := w.limit + int(float64(c.cost)*(gain-1))
+	if gain > 1 {
+		limit = min(limit, max(w.limit, int(float64(c.load)*gain)))
+	} else if gain < 1 {
+		limit = min(limit, c.load*3/2)
+	}
+	w.limit = max(limit, int(leastBytes*c.slowAfter(0)/longQueue), 1)
+}
