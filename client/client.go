@@ -174,6 +174,7 @@ type Client struct {
 	marks      marks                   // for mirrors
 	rescans    chan struct{}           // has an element for each repeated scan of a mirror
 	positions  sync.Map                // the *positionRead in progress for each positionKey
+	starting   atomic.Int32            // how many watches wait for their position
 	seen       seen                    // for LastSeen
 	absent     absentReads
 	sampling   atomic.Int32              // staleness samples in progress

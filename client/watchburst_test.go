@@ -99,7 +99,38 @@ func TestMirrorWhoseScansAllLoseTheirViewGivesUp(t *testing.T) {
 	})
 }
 
-// The first watch reads the position, and a second one opens meanwhile.
+func TestWatchOmitsAChangeThatPrecedesItWhileAnotherOpens(t *testing.T) {
+	whole(t, 1, func(t *testing.T, m *localcluster.Memory, ks *client.Keyspace) {
+		const delay = 50 * time.Millisecond
+		var rules link.Rules
+		cfg, err := m.OutsideUnder(&rules)
+		must(t, err)
+		c, err := client.Open(t.Context(), cfg)
+		must(t, err)
+		defer c.Close()
+		far := c.Keyspace("ks")
+		must(t, errOf(far.Get(t.Context(), "key")))
+		must(t, rules.Set([]link.Rule{{From: link.Any, To: link.Any, Delay: delay}}))
+
+		var first sync.WaitGroup
+		defer first.Wait()
+		first.Go(func() { _, _ = far.Watch(t.Context(), store.WatchQuery{Key: "other"}) })
+		time.Sleep(delay + delay/5) // its position is on the way back
+		must(t, errOf(ks.Put(t.Context(), "key", []byte("before"))))
+		w, err := far.Watch(t.Context(), store.WatchQuery{Key: "key"})
+		must(t, err)
+		defer w.Close()
+		must(t, errOf(ks.Put(t.Context(), "key", []byte("after"))))
+
+		change, err := w.Next(within(t, time.Second))
+		must(t, err)
+		if got := string(change.Events[0].Value); got != "after" {
+			t.Errorf("the first change has the value %q", got)
+		}
+	})
+}
+
+// While 64 watches read positions of their own, the first further one reads a position, and a second one opens.
 func TestWatchSharesAPositionOnlyIfThatServesIt(t *testing.T) {
 	const slow = 100 * time.Millisecond
 	for _, c := range []struct {
@@ -120,7 +151,9 @@ func TestWatchSharesAPositionOnlyIfThatServesIt(t *testing.T) {
 				w.feed()
 				w.each(func(n *node) {
 					n.scan = func(_ store.GroupID, q store.Query) (store.Page, error) {
-						reads.Add(1)
+						if q.Prefix != "crowd" {
+							reads.Add(1)
+						}
 						time.Sleep(slow)
 						if q.Prefix == "denied" {
 							return store.Page{}, &store.Error{Code: store.Denied}
@@ -131,6 +164,10 @@ func TestWatchSharesAPositionOnlyIfThatServesIt(t *testing.T) {
 				ks := w.keyspace()
 				var first sync.WaitGroup
 				defer first.Wait()
+				for range 64 {
+					first.Go(func() { _, _ = ks.Watch(t.Context(), store.WatchQuery{Key: "crowd"}) })
+				}
+				time.Sleep(slow / 4)
 				first.Go(func() {
 					_, _ = ks.Watch(t.Context(), store.WatchQuery{Key: c.firstKey}, client.WithTimeout(c.firstTimeout))
 				})

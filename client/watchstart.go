@@ -71,6 +71,10 @@ func (k *Keyspace) watchStart(ctx context.Context, ks shard.Keyspace, n uint32, 
 	}
 }
 
+// maxOwnPositions is how many watches of a client may each read their own position at a time. A shared read may be
+// older than the call, and the watch then returns changes that were acknowledged before it.
+const maxOwnPositions = 64
+
 // positionKey identifies the watches that may start at the same position: the node would wait for the same writes.
 type positionKey struct {
 	group         store.GroupID
@@ -89,12 +93,14 @@ type positionRead struct {
 
 // readPosition returns the current revision of a group, and a branch that covers both it and seen. It takes over seen.
 //
-// Watches that open together share one read, so their number does not add to the time that each takes. The position may
-// then precede the call by a round trip, as it may at a follower.
+// Watches beyond maxOwnPositions share one read, so their number does not add to the time that each takes. The position
+// may then precede the call by a round trip, as it may at a follower.
 func (k *Keyspace) readPosition(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.WatchQuery, seen *Session) (*Session, uint64, error) {
 	key := positionKey{group, seen.Token(), protocol.UserOf(ctx), route.LeaderPreferred(ctx)}
 	own := &positionRead{done: make(chan struct{})}
-	for !k.c.cfg.Resilience.NoSingleFlight {
+	crowded := k.c.starting.Add(1) > maxOwnPositions
+	defer k.c.starting.Add(-1)
+	for crowded && !k.c.cfg.Resilience.NoSingleFlight {
 		stored, joined := k.c.positions.LoadOrStore(key, own)
 		if !joined {
 			break
