@@ -311,3 +311,35 @@ func TestDependenciesAreProvedOverASlowLink(t *testing.T) {
 		s.put("effect", groups["n2"])
 	})
 }
+
+// A write that waited any longer would miss the commit of the write that has asked, and need a sync of its own.
+func TestOneProofReleasesAllWritesThatItCovers(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		groups := w.createOnEachNode("ap")
+		must(t, w.SetFaults(t.Context(), []link.Rule{{From: link.Any, To: link.Any, Kind: link.Calls, Delay: 2 * time.Millisecond}}))
+		author := w.sessionAt("n1")
+		author.put("cause", groups["n1"])
+		author.at("n2").put("effect", groups["n2"]) // opens the connections
+		time.Sleep(time.Millisecond)
+		author.put("cause", groups["n1"])
+
+		var writes sync.WaitGroup
+		var ended [2]time.Time
+		for i := range ended {
+			s := author.at("n2")
+			writes.Go(func() {
+				if err := s.tryPut(groups["n2"], "effect"); err != nil {
+					t.Error(err)
+				}
+				ended[i] = time.Now()
+			})
+			time.Sleep(time.Millisecond)
+		}
+		writes.Wait()
+
+		if later := ended[1].Sub(ended[0]); later > 300*time.Microsecond {
+			t.Errorf("the write that arrived during the question ended %v after the write that asked", later)
+		}
+	})
+}

@@ -246,8 +246,6 @@ func (j *jobs) start(job func(context.Context)) bool {
 type batcher[R any] struct {
 	jobs *jobs
 	do   func(context.Context, token.Entries) (R, error)
-	// pause is the least time between two calls.
-	pause time.Duration
 
 	mu      sync.Mutex
 	busy    bool
@@ -281,6 +279,5 @@ func (b *batcher[R]) serve(ctx context.Context) {
 		for _, done := range waiters {
 			done(result, err)
 		}
-		time.Sleep(b.pause)
 	}
 }

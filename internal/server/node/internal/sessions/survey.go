@@ -26,7 +26,7 @@ const (
 	// locateWait is how long a request waits for the catalog's majority to confirm that unknown
 	// keyspaces do not exist.
 	locateWait = 250 * time.Millisecond
-	// sharedPause is the time between two shared questions to a node, in which the next writes gather.
+	// sharedPause is the least time between two shared questions to a node, so that one answer covers more writes.
 	sharedPause = 500 * time.Microsecond
 	// noKey sorts before every key.
 	noKey = "\x00"
@@ -41,6 +41,10 @@ type peerState struct {
 	silentSince atomic.Pointer[time.Time]
 	// latency is how many nanoseconds the last answer took, or 0 after a failure.
 	latency atomic.Int64
+
+	// lastShared is the last shared question, which ended at lastSharedAt. Only askShared uses them.
+	lastShared   token.Entries
+	lastSharedAt time.Time
 }
 
 // patience returns how long to wait for an answer. A silent node must be known as such within stableWait.
@@ -54,26 +58,35 @@ func (s *Service) peer(node string) *peerState {
 	p := s.peers[node]
 	if p == nil {
 		p = new(peerState)
-		p.shared.jobs, p.shared.pause, p.vouches.jobs = &s.jobs, sharedPause, &s.jobs
+		p.shared.jobs, p.vouches.jobs = &s.jobs, &s.jobs
 		p.vouches.do = func(ctx context.Context, d token.Entries) (token.Entries, error) {
 			return token.Entries{}, s.askToVouch(ctx, node, d)
 		}
-		var asked token.Entries
-		p.shared.do = func(ctx context.Context, d token.Entries) (proved token.Entries, err error) {
-			if proved, _ = s.deps.progress(); !d.Beyond(proved).Empty() { // an earlier answer often suffices
-				// The next writes probably depend on the groups of recent questions again, and one call covers them all.
-				if s.cfg.Catalog.Version().Allows(clusterversion.Holdings) {
-					d = d.Join(asked.Within(proved))
-				}
-				_, err = s.holdings(ctx, node, d)
-				asked = d
-				proved, _ = s.deps.progress()
-			}
-			return proved, err
-		}
+		p.shared.do = func(ctx context.Context, d token.Entries) (token.Entries, error) { return s.askShared(ctx, node, d) }
 		s.peers[node] = p
 	}
 	return p
+}
+
+// askShared asks a node about d, unless an earlier answer has proved it, and returns all that is proved. Only the
+// node's batcher calls it.
+func (s *Service) askShared(ctx context.Context, node string, d token.Entries) (token.Entries, error) {
+	proved, _ := s.deps.progress()
+	if d.Beyond(proved).Empty() {
+		// These writes must not pause, or they would miss the commit of the write that has asked.
+		return proved, nil
+	}
+	p := s.peer(node)
+	time.Sleep(sharedPause - time.Since(p.lastSharedAt))
+	// The next writes probably depend on the groups of recent questions again, and one call covers them all.
+	if s.cfg.Catalog.Version().Allows(clusterversion.Holdings) {
+		d = d.Join(p.lastShared.Within(proved))
+	}
+	_, err := s.holdings(ctx, node, d)
+	p.lastShared = d
+	p.lastSharedAt = time.Now()
+	proved, _ = s.deps.progress()
+	return proved, err
 }
 
 // holdings compares the replicas of another node with d. It notes all that they hold as proved, which
