@@ -3935,6 +3935,7 @@ type Entries struct {
 	Serves        bool                   `protobuf:"varint,10,opt,name=serves,proto3" json:"serves,omitempty"`                 // with a probe: the sender has caught up since it joined
 	Closed        uint64                 `protobuf:"varint,11,opt,name=closed,proto3" json:"closed,omitempty"`                 // with a probe: as in Hello
 	Whole         bool                   `protobuf:"varint,12,opt,name=whole,proto3" json:"whole,omitempty"`                   // with a probe: and counts in a majority, see Held
+	Continued     bool                   `protobuf:"varint,13,opt,name=continued,proto3" json:"continued,omitempty"`           // the sender has split its writes, and the next frame has more of them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4021,6 +4022,13 @@ func (x *Entries) GetClosed() uint64 {
 func (x *Entries) GetWhole() bool {
 	if x != nil {
 		return x.Whole
+	}
+	return false
+}
+
+func (x *Entries) GetContinued() bool {
+	if x != nil {
+		return x.Continued
 	}
 	return false
 }
@@ -5690,7 +5698,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"joins_rows\x18\a \x01(\bR\tjoinsRows\x12\x16\n" +
 	"\x06unused\x18\b \x03(\x06R\x06unused\x12!\n" +
-	"\fjoins_frames\x18\t \x01(\bR\vjoinsFrames\"\xdd\x01\n" +
+	"\fjoins_frames\x18\t \x01(\bR\vjoinsFrames\"\xfb\x01\n" +
 	"\aEntries\x12\x16\n" +
 	"\x06writes\x18\x01 \x03(\fR\x06writes\x12\x14\n" +
 	"\x05probe\x18\x02 \x01(\x04R\x05probe\x12-\n" +
@@ -5700,7 +5708,8 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x06serves\x18\n" +
 	" \x01(\bR\x06serves\x12\x16\n" +
 	"\x06closed\x18\v \x01(\x04R\x06closed\x12\x14\n" +
-	"\x05whole\x18\f \x01(\bR\x05whole\"\x98\x01\n" +
+	"\x05whole\x18\f \x01(\bR\x05whole\x12\x1c\n" +
+	"\tcontinued\x18\r \x01(\bR\tcontinued\"\x98\x01\n" +
 	"\x03Ack\x12/\n" +
 	"\adurable\x18\x01 \x01(\v2\x15.dialkv.log.v1.VectorR\adurable\x12\x14\n" +
 	"\x05probe\x18\x02 \x01(\x04R\x05probe\x12\x14\n" +

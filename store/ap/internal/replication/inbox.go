@@ -30,6 +30,39 @@ type arrival struct {
 // frameOverhead is about how much memory a decoded frame takes beside its bytes.
 const frameOverhead = 256
 
+// joinWait is how long the first parts of a split frame wait for the others. It suffices for the largest frame at
+// 1 Gbit/s. On a slower link, the parts are committed as they arrive.
+const joinWait = 10 * time.Millisecond
+
+// full reports whether the frames take frameBytes of memory.
+func (a *arrivals) full() bool { return a.bytes+len(a.frames)*frameOverhead >= frameBytes }
+
+// expectsMore reports whether the last frame is a part of a split frame, and the next part may join it.
+func (a *arrivals) expectsMore() bool {
+	return a.err == nil && !a.full() && a.frames[len(a.frames)-1].GetEntries().GetContinued()
+}
+
+// complete returns a with the remaining parts of a split frame, as far as they arrive within joinWait. Otherwise
+// they would wait for the sync of the first part.
+func (in inbox) complete(a arrivals) arrivals {
+	if !a.expectsMore() {
+		return a
+	}
+	timeout := time.NewTimer(joinWait)
+	defer timeout.Stop()
+	for a.expectsMore() {
+		select {
+		case next := <-in:
+			next.frames = append(a.frames, next.frames...)
+			next.bytes += a.bytes
+			a = next
+		case <-timeout.C:
+			return a
+		}
+	}
+	return a
+}
+
 // fill receives frames until the stream or ctx ends. It pauses while the inbox holds frameBytes.
 func (in inbox) fill(ctx context.Context, s Stream) {
 	for {
@@ -50,7 +83,7 @@ func (in inbox) fill(ctx context.Context, s Stream) {
 			return
 		}
 		a.frames, a.bytes = append(a.frames, arrival{f, time.Now()}), a.bytes+len(b)
-		if a.bytes+len(a.frames)*frameOverhead < frameBytes {
+		if !a.full() {
 			in <- a
 			continue
 		}

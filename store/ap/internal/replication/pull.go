@@ -205,6 +205,7 @@ func (p *puller) receive(in inbox) error {
 		select {
 		case a := <-in:
 			p.applying.Store(true)
+			a = in.complete(a)
 			if p.e.cfg.Pace != nil && a.bytes > 0 {
 				p.e.cfg.Pace(p.ctx, a.bytes)
 			}

@@ -197,7 +197,7 @@ func (s *source) sendEntries(frame *logpb.Entries) error {
 	writes, first, size := frame.Writes, 0, 0
 	for i, w := range writes {
 		if size += len(w); s.joinsFrames && size > smallFrame && i > first {
-			if err := emit(&logpb.Entries{Writes: writes[first:i]}); err != nil {
+			if err := emit(&logpb.Entries{Writes: writes[first:i], Continued: true}); err != nil {
 				return err
 			}
 			first, size = i, len(w)
