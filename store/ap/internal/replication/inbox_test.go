@@ -16,7 +16,11 @@ type pacedPlayer struct {
 }
 
 func (p *pacedPlayer) Recv() ([]byte, error) {
-	time.Sleep(p.interval)
+	select {
+	case <-time.After(p.interval):
+	case <-p.ctx.Done():
+		return nil, p.ctx.Err()
+	}
 	return p.player.Recv()
 }
 
