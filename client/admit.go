@@ -98,7 +98,7 @@ func (k *call) maxWrites() int {
 	if !b.Off {
 		calls = min(calls, int(b.Calls))
 	}
-	if k.c.admitter.defaultBulkhead && k.keyspace.Groups > 1 {
+	if k.c.admitter.defaultBulkhead {
 		return calls
 	}
 	return max(calls*3/4, 128)
@@ -143,6 +143,9 @@ func (k *call) tryAdmitted(ctx context.Context) (failed failure, ok bool) {
 	}
 	if !k.progress.maybeApplied {
 		k.number.Release(err)
+	}
+	if failed.stage == notAdmitted { // a full bulkhead is no progress
+		return failed, false
 	}
 	switch answer := k.Response.(type) {
 	case *protocol.ReadAnswer:

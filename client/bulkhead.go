@@ -14,11 +14,11 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// compartment returns which bulkhead of a node the call enters. By default each class of writes has its own, so that
-// writes that wait for a disk or a majority hold up no other calls.
+// compartment returns which bulkhead of a node the call enters. By default each class of calls has its own, so that
+// large reads, or writes that wait for a disk or a majority, hold up no other calls.
 func (k *call) compartment() route.Compartment {
 	c := route.Compartment{Keyspace: k.group.Keyspace}
-	if k.c.admitter.defaultBulkhead && k.work.query == 0 {
+	if k.c.admitter.defaultBulkhead {
 		c.Class = k.work.Class
 	}
 	return c

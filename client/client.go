@@ -265,7 +265,7 @@ func (c Config) routing(owner admission.Owner) route.Config {
 		notify(c.Observe.Breaker, BreakerEvent{node, CircuitState(from.String()), CircuitState(to.String())})
 	}
 	if !c.Resilience.Bulkhead.Off {
-		r.Bulkhead = admission.Limits{Owner: owner, Calls: int(c.Resilience.Bulkhead.Calls), CallsOnly: true}
+		r.Bulkhead = admission.Limits{Owner: owner, Calls: int(c.Resilience.Bulkhead.Calls), CallsOnly: true, Relayed: true}
 	}
 	return r
 }

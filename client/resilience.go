@@ -184,9 +184,11 @@ func backoff(last time.Duration) time.Duration {
 // does not hold up calls to the others. A call that gets no slot within Wait moves to another node, unless it needs the
 // leader.
 //
-// With the zero value, a call that finds all nodes full waits at the best one, until its deadline or until that node
-// stops responding. If Calls or Wait is set, the call returns Overloaded instead, and nothing was sent. During a
-// migration of the keyspace it waits until its deadline in either case, unless Wait is negative.
+// With the zero value, reads and writes, and small and large calls, have separate slots. A call that finds all nodes
+// full waits at the best one, until its deadline or until that node stops responding.
+//
+// If Calls or Wait is set, all calls share the slots. A call that finds all nodes full returns Overloaded, and nothing
+// was sent. During a migration of the keyspace it waits until its deadline instead, unless Wait is negative.
 type Bulkhead struct {
 	Calls uint          // at a time; 256 if zero
 	Wait  time.Duration // for a slot at each node; 100 ms if zero, none if negative

@@ -166,7 +166,7 @@ func TestLargeCallsOfAFarClientTakeOneRoundTrip(t *testing.T) {
 		size, callers int
 	}{
 		{"get", 20_000, 1}, {"get", 200_000, 1}, {"put", 20_000, 1}, {"put", 200_000, 1},
-		{"scan", 20_000, 1}, {"txn", 20_000, 1},
+		{"get", 20_000, 10}, {"put", 20_000, 10}, {"scan", 20_000, 1}, {"txn", 20_000, 1},
 	} {
 		for _, at := range []string{"", "n1"} {
 			t.Run(fmt.Sprint(c, at), func(t *testing.T) {

@@ -25,8 +25,10 @@ type call struct {
 	// timeout is the time from the call's arrival to end, its deadline.
 	timeout time.Duration
 	end     time.Time
-	// soft is set if the deadline extends while data moves.
+	// soft is set for a waiting call whose deadline extends while data moves.
 	soft bool
+	// relayed is set for a waiting call that has passed an earlier gate.
+	relayed bool
 	// resumed is set if the call may only fetch an earlier result, so that its time is no minimum.
 	resumed bool
 
@@ -40,6 +42,9 @@ func (c *call) arrivedAt() time.Time { return c.end.Add(-c.timeout) }
 
 // timeLeft returns the time until the deadline, without its extensions.
 func (c *call) timeLeft(now time.Time) time.Duration { return c.end.Sub(now) }
+
+// took returns the time since the call was admitted. It is never 0, which would mean an unknown minimum.
+func (c *call) took(now time.Time) time.Duration { return max(now.Sub(c.admittedAt), 1) }
 
 // overdue reports whether the call has used half of its timeout.
 func (c *call) overdue(now time.Time) bool { return c.timeLeft(now) <= c.timeout/2 }
@@ -59,7 +64,11 @@ func (c *call) lateAfter(least time.Duration) time.Duration {
 	if c.class() == 0 {
 		jitter += least // group commit makes a call wait for the sync or the round trip before its own
 	}
-	return min(max(least+jitter, min(least+leastDelay, c.slowAfter(least))), c.target(least))
+	delay := max(jitter, min(leastDelay, c.slowAfter(least)-least))
+	if c.timeout <= least { // it misses its deadline without any queue
+		return least + delay
+	}
+	return min(least+delay, c.target(least), (least+c.timeout)/2)
 }
 
 // slowAfter returns the time after which a late call shows an overload: half of its timeout, or less if that is long.

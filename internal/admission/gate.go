@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/sys/deadline"
@@ -48,6 +49,16 @@ type Limits struct {
 	Calls int
 	// CallsOnly makes Calls the only limit, however slow the calls are.
 	CallsOnly bool
+	// Relayed is set if all calls have passed an earlier gate: see WithRelayed.
+	Relayed bool
+}
+
+type relayedKey struct{}
+
+// WithRelayed returns the context for a call that has passed the gate of its client. If its deadline is soft, later
+// gates let it wait for as long as they advance.
+func WithRelayed(ctx context.Context) context.Context {
+	return context.WithValue(ctx, relayedKey{}, true)
 }
 
 // Gate admits the calls that share a bottleneck. It is safe for concurrent use.
@@ -55,11 +66,13 @@ type Gate struct {
 	mu       sync.Mutex
 	queue    queue
 	sweeping bool
+	// all counts the calls that wait or are in progress, here and at the other gates of the same Gates.
+	all *atomic.Int64
 }
 
 // NewGate returns an open gate.
 func NewGate(limits Limits) *Gate {
-	return &Gate{queue: newQueue(limits)}
+	return &Gate{queue: newQueue(limits), all: new(atomic.Int64)}
 }
 
 // Ticket belongs to an admitted call. The zero value belongs to none, and its methods do nothing.
@@ -75,7 +88,7 @@ func newCall(ctx context.Context, size int, now time.Time) call {
 	if !ok {
 		end = now.Add(noTimeout)
 	}
-	return call{size: size, timeout: max(end.Sub(now), 1), end: end, soft: deadline.IsSoft(ctx)}
+	return call{size: size, timeout: max(end.Sub(now), 1), end: end}
 }
 
 // ticket returns the ticket of an admitted call. mu must be held.
@@ -98,11 +111,14 @@ func (g *Gate) Enter(ctx context.Context, size int) (Ticket, error) {
 func (g *Gate) EnterWhile(ctx context.Context, size int, patience func(waited time.Duration) time.Duration) (Ticket, error) {
 	now := time.Now()
 	c := newCall(ctx, size, now)
+	g.all.Add(1)
 	g.mu.Lock()
 	if g.queue.arrive(&c, now) {
 		defer g.mu.Unlock()
 		return g.ticket(c), nil
 	}
+	c.soft = deadline.IsSoft(ctx)
+	c.relayed = g.queue.limits.Relayed || ctx.Value(relayedKey{}) != nil
 	done := make(chan struct{})
 	w := g.queue.enqueue(c, now, func() { close(done) })
 	if !g.sweeping {
@@ -156,6 +172,7 @@ func (g *Gate) endWait(ctx context.Context, w *waiter) (Ticket, error) {
 	g.mu.Unlock()
 
 	if w.err != nil {
+		g.all.Add(-1)
 		return Ticket{}, w.err
 	}
 	if w.soft && g.advancing(w.arrivedAt()) {
@@ -169,6 +186,7 @@ func (g *Gate) Resume(ctx context.Context, size int) Ticket {
 	now := time.Now()
 	c := newCall(ctx, size, now)
 	c.resumed = true
+	g.all.Add(1)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.queue.window.age(now)
@@ -180,7 +198,7 @@ func (g *Gate) Resume(ctx context.Context, size int) Ticket {
 func (g *Gate) sweep() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.queue.sweep(time.Now())
+	g.queue.sweep(int(g.all.Load()), time.Now())
 	g.sweeping = len(g.queue.waiting) > 0
 	if g.sweeping {
 		time.AfterFunc(sweepInterval, g.sweep)
@@ -204,7 +222,7 @@ func (g *Gate) Advance() {
 // Watch returns the context for the work of the call. With deadline.Extend, the work shows the gate that it is slow and
 // not stalled. The caller must call free when the work has returned.
 func (t *Ticket) Watch(ctx context.Context) (_ context.Context, free func()) {
-	if t.call.cost <= Small && t.call.load <= leastBytes-Small { // no later call waits for this one
+	if t.call.cost <= Small && t.call.load <= leastBytes/2 { // no later call waits for this one
 		return ctx, func() {}
 	}
 	g, watched := t.gate, deadline.With(ctx, time.Time{})
@@ -247,6 +265,7 @@ func (t *Ticket) release(how ending, size int) {
 	if g == nil {
 		return
 	}
+	g.all.Add(-1)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.queue.finish(&t.call, how, size, time.Now())

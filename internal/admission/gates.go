@@ -3,6 +3,7 @@ package admission
 import (
 	"maps"
 	"sync"
+	"sync/atomic"
 )
 
 // leastGates is the number of gates from which on idle ones are dropped.
@@ -13,6 +14,7 @@ type Gates[K comparable] struct {
 	mu      sync.Mutex
 	all     map[K]*Gate
 	pruneAt int
+	calls   atomic.Int64
 }
 
 // Of returns the gate of a key. limits apply if the gate is new.
@@ -29,7 +31,7 @@ func (s *Gates[K]) Of(key K, limits Limits) *Gate {
 		maps.DeleteFunc(s.all, func(_ K, g *Gate) bool { return g.idle() })
 		s.pruneAt = 2 * len(s.all)
 	}
-	g := NewGate(limits)
+	g := &Gate{queue: newQueue(limits), all: &s.calls}
 	s.all[key] = g
 	return g
 }

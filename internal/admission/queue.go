@@ -35,7 +35,9 @@ type queue struct {
 	longest estimate[time.Duration]
 	// countedFrom is when the window last counted no call.
 	countedFrom time.Time
-	// overdueAt is when a call last finished after half of its timeout, and rejectedAt when one was last rejected.
+	// lastStall has the length and the end of the last time in which no call advanced for stallTime.
+	lastStall estimate[time.Duration]
+	// overdueAt is when a call last ended after half of its timeout, and rejectedAt when one was last rejected.
 	// They change only which waiting call is next.
 	overdueAt, rejectedAt time.Time
 	growth                growth
@@ -44,8 +46,9 @@ type queue struct {
 // growth tells an overload from a batch or a pool of workers, whose number of calls stops growing. Calls with soft
 // deadlines need this evidence, because they never run out of time.
 type growth struct {
-	// from is how many calls were present when one with a soft deadline became overdue, or 0.
-	from int
+	// from is how many calls were present when one with a soft deadline became overdue, or 0. fromAll also counts those
+	// at the owner's other gates, because workers may move from gate to gate.
+	from, fromAll int
 	// at is when there were last a quarter more.
 	at time.Time
 }
@@ -72,9 +75,13 @@ func (q *queue) arrive(c *call, now time.Time) bool {
 	if len(q.waiting) > 0 {
 		return false
 	}
-	if q.calls == 0 && now.Sub(q.window.advancedAt) >= memory {
-		*q = newQueue(q.limits)
+	if q.calls == 0 {
+		if now.Sub(q.window.advancedAt) >= memory {
+			*q = newQueue(q.limits)
+		}
+		q.window.advancedAt = now // an idle time is no stall
 	}
+	q.forgetStalled(now)
 	q.window.age(now)
 	if !q.fits(c) {
 		return false
@@ -131,30 +138,38 @@ func (q *queue) finish(c *call, how ending, size int, now time.Time) {
 	} else if how == served {
 		q.usualSize += (size - q.usualSize) / 4
 	}
-	if c.number > q.window.forgotten {
-		q.noteTime(c, how, now)
-	}
+	q.noteTime(c, how, now)
 	q.calls--
 	q.window.finish(c, how == served, now)
+	if q.calls == 0 && len(q.waiting) == 0 && !q.window.overloaded(now) {
+		q.window.open() // a queue that has drained was only a burst
+	}
 	q.dispatch(now)
 }
 
 // noteTime updates the estimates by which waiting calls are ordered and rejected.
 func (q *queue) noteTime(c *call, how ending, now time.Time) {
-	took := now.Sub(c.admittedAt)
-	if took > q.longest.value || (how == served && now.Sub(q.longest.at) >= longQueue) {
+	took, counted := c.took(now), c.number > q.window.forgotten
+	longer, expired := took > q.longest.value, now.Sub(q.longest.at) >= calmTime
+	if (longer && counted) || (how == served && (longer || expired)) {
 		q.longest = estimate[time.Duration]{took, now}
 	}
-	if c.overdue(now) {
+	if counted && c.overdue(now) {
 		q.overdueAt = now
 	}
 }
 
-func (q *queue) stalled(now time.Time) bool { return now.Sub(q.window.advancedAt) >= stallTime }
+// stalled reports whether no call has advanced for stallTime, or for longer if calls take that long anyway.
+func (q *queue) stalled(now time.Time) bool {
+	return now.Sub(q.window.advancedAt) >= min(max(stallTime, q.longest.value*3/2), 2*stallTime)
+}
 
 // advance notes that a call has finished, or that its data has moved.
 func (q *queue) advance(now time.Time) {
-	q.forgetStalled(now)
+	if q.stalled(now) {
+		q.lastStall = estimate[time.Duration]{now.Sub(q.window.advancedAt), now}
+		q.forgetStalled(now)
+	}
 	q.window.advancedAt = now
 }
 
@@ -187,7 +202,7 @@ func (q *queue) next(now time.Time) *waiter {
 	}
 	oldest, newest := q.waiting[0], q.waiting[len(q.waiting)-1]
 	overloaded := oldest.overdue(now) || now.Sub(q.overdueAt) < calmTime
-	if !overloaded || oldest.soft || oldest.timeLeft(now) >= 2*q.longest.value {
+	if !overloaded || oldest.soft || oldest.timeLeft(now) >= 3*q.longest.value {
 		return oldest
 	}
 	short := !newest.soft && newest.timeLeft(now) < min(q.needed(newest), newest.timeout*9/10)
@@ -218,31 +233,32 @@ func (q *queue) trim(now time.Time) {
 // expire rejects an overdue call that would miss its deadline, and reports whether the call has left the queue.
 func (q *queue) expire(w *waiter, now time.Time) bool {
 	if !w.left && !w.soft && !q.stalled(now) && w.overdue(now) && w.timeLeft(now) < q.needed(w) {
-		q.reject(w, now)
+		q.timeOut(w, now)
 	}
 	return w.left
 }
 
-// sweep makes the decisions that depend only on time.
-func (q *queue) sweep(now time.Time) {
+// sweep makes the decisions that depend only on time. all is the number of calls at all gates of the owner.
+func (q *queue) sweep(all int, now time.Time) {
 	if len(q.waiting) == 0 {
 		return
 	}
 	q.window.neededAt = now
 	q.forgetStalled(now)
 	if !q.stalled(now) && now.Sub(q.waitingSince) > q.waiting[0].slowAfter(0) {
-		q.window.backlogAt = now
+		q.window.overloadedAt = now
 	}
 	q.window.age(now)
 	q.waiting = slices.DeleteFunc(q.waiting, func(w *waiter) bool { return q.expire(w, now) })
-	q.watchGrowth(now)
+	q.watchGrowth(all, now)
 	q.dispatch(now)
 }
 
 // watchGrowth rejects the overdue calls with soft deadlines when the number of calls has grown. Calls that arrive soon
-// afterwards may be the end of that overload, so they wait for one timeout at most.
-func (q *queue) watchGrowth(now time.Time) {
-	overdue := func(w *waiter) bool { return w.soft && w.overdue(now) }
+// afterwards may be the end of that overload, so they wait for one timeout at most. Relayed calls are exempt: a batch
+// that arrives over a slow link looks like growth, and the earlier gate can tell.
+func (q *queue) watchGrowth(all int, now time.Time) {
+	overdue := func(w *waiter) bool { return w.soft && !w.relayed && w.overdue(now) }
 	first, present := slices.IndexFunc(q.waiting, overdue), q.calls+len(q.waiting)
 	if first < 0 || q.stalled(now) {
 		q.growth.from = 0
@@ -250,13 +266,14 @@ func (q *queue) watchGrowth(now time.Time) {
 	}
 	if q.growth.from == 0 {
 		q.growth.from = present
+		q.growth.fromAll = all
 	}
-	grew := present > q.growth.from+max(q.growth.from/4, 1)
+	grew := min(present-q.growth.from, all-q.growth.fromAll) > max(q.growth.from/4, 1)
 	if grew {
 		q.growth.at = now
 	}
 	oldest := q.waiting[first]
-	leftOver := oldest.timeLeft(now) <= 0 && oldest.arrivedAt().Sub(q.growth.at) < memory
+	leftOver := oldest.timeLeft(now) <= 0 && oldest.arrivedAt().Sub(q.growth.at) < 2*memory
 	if !grew && !leftOver {
 		return
 	}
@@ -268,9 +285,11 @@ func (q *queue) watchGrowth(now time.Time) {
 	}
 }
 
-// timeOut removes a call whose deadline has passed.
+// timeOut removes a call that has run out of time. That is no overload if the call has waited for a stall to end.
 func (q *queue) timeOut(w *waiter, now time.Time) {
-	if q.stalled(now) && now.Sub(w.arrivedAt()) >= stallTime {
+	waited := now.Sub(w.arrivedAt())
+	inLastStall := min(q.lastStall.value, q.lastStall.at.Sub(w.arrivedAt()))
+	if q.stalled(now) || inLastStall > waited*3/4 {
 		w.leave(errStalled)
 	} else {
 		q.reject(w, now)
@@ -278,6 +297,7 @@ func (q *queue) timeOut(w *waiter, now time.Time) {
 }
 
 func (q *queue) reject(w *waiter, now time.Time) {
+	q.overdueAt = now
 	q.rejectedAt = now
 	w.leave(&store.Error{
 		Code: store.Overloaded, RetryAfter: longQueue, Try: "fewer calls at a time, or a longer timeout",

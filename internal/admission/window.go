@@ -12,7 +12,9 @@ const (
 	calmTime = 3 * time.Second
 	// probeTime replaces calmTime for calls that need over half of their timeout even on an idle path. More of them at
 	// a time are likely to miss their deadlines.
-	probeTime = 10 * time.Second
+	probeTime = 30 * time.Second
+	// calmGain is the least growth of a calm window in each round trip. It lets one call become two.
+	calmGain = 1.5
 	// memory is how long an estimate outlives its evidence.
 	memory = 4 * time.Second
 )
@@ -40,15 +42,19 @@ type window struct {
 
 	// minima has the least time that recent calls of each size class have taken.
 	minima [sizeClasses]estimate[time.Duration]
-	// carried is the largest load that a recent call has met without being slow.
+	// carried is the largest load with which a recent call was served.
 	carried estimate[int]
 
+	// neededAt is when a call last waited, or when the window closed.
+	neededAt time.Time
 	// slowAt is when a call was last both late and slow.
 	slowAt time.Time
-	// neededAt is when a call last waited, or when the window closed. backlogAt is when calls had last been waiting
-	// for so long that opening the window would flood the bottleneck.
-	neededAt, backlogAt time.Time
+	// overloadedAt is when a late call last missed its deadline, or the queue before the window had lasted for long.
+	// Without that, slow calls are only a burst, and the window does not shrink.
+	overloadedAt time.Time
 }
+
+func (w *window) overloaded(now time.Time) bool { return now.Sub(w.overloadedAt) < memory }
 
 // fits reports whether a call with this cost may start. It rounds the limit to whole calls.
 func (w *window) fits(c *call, cost int) bool {
@@ -84,9 +90,19 @@ func (w *window) age(now time.Time) {
 	}
 }
 
+// least returns the minimum for a call, or 0. If it exceeds the call's timeout, no served call would ever correct it,
+// so it expires.
+func (w *window) least(c *call, now time.Time) time.Duration {
+	m := w.minima[c.class()]
+	if m.value >= c.timeout && now.Sub(m.at) >= memory {
+		return 0
+	}
+	return m.value
+}
+
 // showsQueue reports whether a call is late, although others have advanced since it began.
 func (w *window) showsQueue(c *call, now time.Time) bool {
-	return w.advancedAt.After(c.admittedAt) && now.Sub(c.admittedAt) > c.lateAfter(w.minima[c.class()].value)
+	return w.advancedAt.After(c.admittedAt) && c.took(now) > c.lateAfter(w.least(c, now))
 }
 
 // open removes the limit. The calls in progress close the window again only if they finish late.
@@ -131,49 +147,61 @@ func (w *window) finish(c *call, served bool, now time.Time) {
 	if c.number <= w.forgotten {
 		return
 	}
-	took, least := max(now.Sub(c.admittedAt), 1), &w.minima[c.class()].value
-	before := *least
+	least := w.minima[c.class()].value
 	if served && !c.resumed {
-		w.measure(c, took, now)
+		w.measure(c, now)
 	}
 	w.age(now)
 	if w.showsQueue(c, now) {
 		w.close(now)
 	}
-	late, slow := took > c.lateAfter(*least), took > c.slowAfter(*least)
-	if late && slow && w.limit > 0 {
-		w.slowAt = now
-	}
 	w.bytes -= c.cost
 	if i := len(w.recent) - 1 - (w.last - c.number); i >= 0 {
 		w.recent[i] = call{}
 	}
-	if w.limit == 0 {
-		return
+	if w.limit > 0 {
+		// A call that has raised the minimum says nothing about a queue.
+		w.adjust(c, served, w.minima[c.class()].value > least, now)
 	}
+}
 
-	gain, calm := gainOf(took, c.target(*least)), now.Sub(w.slowAt)
+// adjust changes the limit of a closed window after a call.
+func (w *window) adjust(c *call, served, raisedMinimum bool, now time.Time) {
+	took, least := c.took(now), w.least(c, now)
+	late, slow := took > c.lateAfter(least), took > c.slowAfter(least)
+	missed := late && !served && c.timeLeft(now) <= 0
+	if late && slow {
+		w.slowAt = now
+	}
+	if missed {
+		w.overloadedAt = now
+	}
+	gain, calm := gainOf(took, c.target(least)), now.Sub(w.slowAt)
+	if took <= least*5/2 && (calm >= probeTime || (calm >= calmTime && !slow)) {
+		gain = max(gain, calmGain)
+	}
 	switch {
-	case !served && !now.Before(c.end):
-		w.resize(c, 0)
+	case missed:
+		w.shrink(c, 0)
+	case gain < 1 && w.overloaded(now):
+		w.shrink(c, gain)
 	case !served:
-		w.resize(c, min(gain, 1))
-	case *least <= before && !late && calm >= memory && now.Sub(w.backlogAt) >= memory:
+	case !late && !slow && !raisedMinimum && calm >= memory && !w.overloaded(now):
 		w.open()
-	case took <= *least*5/2 && (calm >= probeTime || (calm >= calmTime && !slow)):
-		w.resize(c, 2)
+	case !w.overloaded(now):
+		w.grow(c, max(gain, 1))
+		w.limit = max(w.limit, c.load)
 	default:
-		w.resize(c, gain)
+		w.grow(c, gain)
 	}
 }
 
 // measure updates the estimates with a call that was served. An expired minimum rises only if the calls of this window
 // cannot have caused the delay. Otherwise a lasting queue would become the minimum.
-func (w *window) measure(c *call, took time.Duration, now time.Time) {
-	least := &w.minima[c.class()]
-	slow := took > c.slowAfter(least.value)
+func (w *window) measure(c *call, now time.Time) {
+	took, least := c.took(now), &w.minima[c.class()]
 	alone := (c.load == c.cost && c.number == w.last) || (w.limit > 0 && w.limit <= leastBytes)
-	calm := !slow && now.Sub(w.slowAt) >= calmTime
+	calm := took <= c.slowAfter(least.value) && now.Sub(w.slowAt) >= calmTime
 	expired := now.Sub(least.at) >= memory
 	if least.value == 0 || took < least.value || (expired && (alone || calm)) {
 		least.value = took
@@ -181,7 +209,7 @@ func (w *window) measure(c *call, took time.Duration, now time.Time) {
 	if took <= least.value*5/4 {
 		least.at = now
 	}
-	if !slow && (c.load >= w.carried.value || now.Sub(w.carried.at) >= calmTime) {
+	if c.load >= w.carried.value || now.Sub(w.carried.at) >= calmTime {
 		w.carried = estimate[int]{c.load, now}
 	}
 }
@@ -196,14 +224,15 @@ func gainOf(took, target time.Duration) float64 {
 	return max(1+spare, 0)
 }
 
-// resize replaces the share of a finished call by gain times as much. The limit grows only as far as the load that
-// the call has met justifies. It keeps room for what the slowest link carries in the call's time.
-func (w *window) resize(c *call, gain float64) {
-	limit := w.limit + int(float64(c.cost)*(gain-1))
-	if gain > 1 {
-		limit = min(limit, max(w.limit, int(float64(c.load)*gain)))
-	} else if gain < 1 {
-		limit = min(limit, c.load*3/2)
-	}
+// grow replaces the share of a served call by gain times as much, as far as the load that the call has met justifies.
+func (w *window) grow(c *call, gain float64) {
+	limit := min(w.limit+int(float64(c.cost)*(gain-1)), int(float64(c.load)*gain))
+	w.limit = max(w.limit, limit)
+}
+
+// shrink replaces the share of a finished call by gain times as much. A limit far above the load that was too much for
+// the call falls at once. It keeps room for what the slowest link carries in the call's time.
+func (w *window) shrink(c *call, gain float64) {
+	limit := min(w.limit-int(float64(c.cost)*(1-gain)), c.load*3/2)
 	w.limit = max(limit, int(leastBytes*c.slowAfter(0)/longQueue), 1)
 }

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -55,9 +56,25 @@ func forUser(ctx context.Context, r interface{ GetUser() string }) context.Conte
 	return protocol.WithUser(ctx, r.GetUser())
 }
 
+// request is a read or a write.
+type request interface {
+	GetUser() string
+	GetSessionWaitNs() int64
+	GetWaitNs() int64
+}
+
+// forRequest returns the context in which the node's client serves a request. Only the Go client sends wait_ns.
+func forRequest(ctx context.Context, r request) (context.Context, context.CancelFunc) {
+	ctx = protocol.WithSessionWait(forUser(ctx, r), time.Duration(r.GetSessionWaitNs()))
+	if r.GetWaitNs() > 0 {
+		ctx = admission.WithRelayed(ctx)
+	}
+	return protocol.ForWait(ctx, r.GetWaitNs())
+}
+
 // Read serves a read. Its error is in the response.
 func (s *Service) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResponse, error) {
-	ctx, cancel := protocol.ForWait(protocol.WithSessionWait(forUser(ctx, r), time.Duration(r.GetSessionWaitNs())), r.GetWaitNs())
+	ctx, cancel := forRequest(ctx, r)
 	defer cancel()
 	ctx, traced := s.trace(ctx, r.GetTrace(), "kv.front.read")
 	keyspace := s.client.Keyspace(r.GetKeyspace())
@@ -83,7 +100,7 @@ func (s *Service) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResp
 
 // Write serves a write. Its error is in the response.
 func (s *Service) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteResponse, error) {
-	ctx, cancel := protocol.ForWait(protocol.WithSessionWait(forUser(ctx, r), time.Duration(r.GetSessionWaitNs())), r.GetWaitNs())
+	ctx, cancel := forRequest(ctx, r)
 	defer cancel()
 	ctx, traced := s.trace(ctx, r.GetTrace(), "kv.front.write")
 	keyspace := s.client.Keyspace(r.GetKeyspace())

@@ -253,7 +253,7 @@ func (s *kv) admittedWrite(ctx context.Context, at *place, c store.Command, deps
 		l.replicas = at.keyspace.ReplicaSet(at.group.Shard)
 	}
 	var ticket admission.Ticket
-	if gate := s.gates.Of(l, admission.Limits{Owner: admission.Node}); c.Request.Retry {
+	if gate := s.gates.Of(l, admission.Limits{Owner: admission.Node, Relayed: true}); c.Request.Retry {
 		ticket = gate.Resume(ctx, work.Size)
 	} else if ticket, err = gate.Enter(ctx, work.Size); err != nil {
 		at.refused = ByLatency
