@@ -222,4 +222,4 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.job }} has more calls in progress at {{ $labels.node }} than its bulkhead allows"
-          description: "Check whether the node is slow, or raise Resilience.Bulkhead.Calls."
+          description: "Check whether the node is slow, or raise Resilience.Bulkhead.Calls together with Wait."

@@ -51,6 +51,7 @@ func rareSeries() []series {
 		kv_client_breaker_state{node="n1"} 0x28
 		kv_client_breaker_changes_total{node="n1",to="open"} 1x28
 		kv_client_bulkhead_rejections_total{node="n1"} 1x28
+		kv_client_rejections_total{cause="admission"} 1x28
 		kv_client_fallbacks_total{kind="last"} 1x28
 		kv_client_hedges_total{won="true"} 1x28`)
 }
