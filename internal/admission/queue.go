@@ -246,7 +246,7 @@ func (q *queue) sweep(all int, now time.Time) {
 	q.window.neededAt = now
 	q.forgetStalled(now)
 	if !q.stalled(now) && now.Sub(q.waitingSince) > q.waiting[0].slowAfter(0) {
-		q.window.overloadedAt = now
+		q.window.backlogAt = now
 	}
 	q.window.age(now)
 	q.waiting = slices.DeleteFunc(q.waiting, func(w *waiter) bool { return q.expire(w, now) })

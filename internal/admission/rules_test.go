@@ -237,8 +237,8 @@ func TestQuickCallOpensTheWindow(t *testing.T) {
 	}{
 		"without other evidence": {func(*script) {}, true},
 		"after a slow call":      {func(s *script) { s.window.slowAt = s.now.Add(-calmTime) }, false},
-		"during an overload":     {func(s *script) { s.window.overloadedAt = s.now.Add(-calmTime) }, false},
-		"after an overload":      {func(s *script) { s.window.overloadedAt = s.now.Add(-memory) }, true},
+		"during an overload":     {func(s *script) { s.window.backlogAt = s.now.Add(-calmTime) }, false},
+		"after an overload":      {func(s *script) { s.window.backlogAt = s.now.Add(-memory) }, true},
 		"that is slow":           {makeSlow, false},
 		"that sets a minimum":    {func(s *script) { s.window.minima = [sizeClasses]estimate[time.Duration]{} }, false},
 	} {
@@ -293,7 +293,7 @@ func TestOverloadedWindowFollowsTheTarget(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, running := closedScript(t, 10)
-			s.window.overloadedAt = s.now
+			s.window.backlogAt = s.now
 			s.pass(c.took - 300*ms)
 			s.end(c.how, running[c.call])
 			s.wantLimit(c.limit)
@@ -319,12 +319,22 @@ func TestMissedDeadlinesShrinkTheWindowToItsLeast(t *testing.T) {
 	for timeout, least := range map[time.Duration]int{2 * time.Second: leastBytes, 500 * ms: leastBytes / 4} {
 		s := warmScript(t)
 		s.timeout = timeout
+		s.pass(calmTime)
 		running := s.begin(10)
 		s.pass(timeout)
 		s.end(abandoned, running...)
 		s.wantLimit(least)
 		s.want(s.begin(2), 1, 0)
 	}
+}
+
+func TestBurstThatIsTooLargeKeepsItsServedPart(t *testing.T) {
+	s, running := closedScript(t, 10)
+	s.pass(1500 * ms)
+	s.end(served, running[:6]...)
+	s.pass(200 * ms)
+	s.end(abandoned, running[6:]...)
+	s.wantLimit(6 * unit)
 }
 
 func TestLastingQueueIsAnOverload(t *testing.T) {

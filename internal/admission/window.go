@@ -49,12 +49,23 @@ type window struct {
 	neededAt time.Time
 	// slowAt is when a call was last both late and slow.
 	slowAt time.Time
-	// overloadedAt is when a late call last missed its deadline, or the queue before the window had lasted for long.
-	// Without that, slow calls are only a burst, and the window does not shrink.
-	overloadedAt time.Time
+	// missedAt is when a late call last missed its deadline, and backlogAt when the queue before the window had last
+	// stood for long.
+	missedAt, backlogAt time.Time
 }
 
-func (w *window) overloaded(now time.Time) bool { return now.Sub(w.overloadedAt) < memory }
+// overloaded reports whether the window may shrink. Otherwise slow calls are only a burst.
+func (w *window) overloaded(now time.Time) bool {
+	return now.Sub(w.missedAt) < memory || now.Sub(w.backlogAt) < memory
+}
+
+// proven returns the largest load with which a recent call was served, or 0.
+func (w *window) proven(now time.Time) int {
+	if now.Sub(w.carried.at) >= calmTime {
+		return 0
+	}
+	return w.carried.value
+}
 
 // fits reports whether a call with this cost may start. It rounds the limit to whole calls.
 func (w *window) fits(c *call, cost int) bool {
@@ -116,10 +127,7 @@ func (w *window) close(now time.Time) {
 	if w.limit > 0 {
 		return
 	}
-	w.limit = max(w.bytes, 2*w.lastCost, leastBytes)
-	if now.Sub(w.carried.at) < calmTime {
-		w.limit = max(w.limit, w.carried.value)
-	}
+	w.limit = max(w.bytes, 2*w.lastCost, leastBytes, w.proven(now))
 	w.neededAt = now
 }
 
@@ -174,7 +182,7 @@ func (w *window) adjust(c *call, served, raisedMinimum bool, now time.Time) {
 		w.slowAt = now
 	}
 	if missed {
-		w.overloadedAt = now
+		w.missedAt = now
 	}
 	gain, calm := gainOf(took, c.target(least)), now.Sub(w.slowAt)
 	if took <= least*5/2 && (calm >= probeTime || (calm >= calmTime && !slow)) {
@@ -182,9 +190,9 @@ func (w *window) adjust(c *call, served, raisedMinimum bool, now time.Time) {
 	}
 	switch {
 	case missed:
-		w.shrink(c, 0)
+		w.shrink(c, 0, now)
 	case gain < 1 && w.overloaded(now):
-		w.shrink(c, gain)
+		w.shrink(c, gain, now)
 	case !served:
 	case !late && !slow && !raisedMinimum && calm >= memory && !w.overloaded(now):
 		w.open()
@@ -209,7 +217,7 @@ func (w *window) measure(c *call, now time.Time) {
 	if took <= least.value*5/4 {
 		least.at = now
 	}
-	if c.load >= w.carried.value || now.Sub(w.carried.at) >= calmTime {
+	if c.load >= w.proven(now) {
 		w.carried = estimate[int]{c.load, now}
 	}
 }
@@ -231,8 +239,13 @@ func (w *window) grow(c *call, gain float64) {
 }
 
 // shrink replaces the share of a finished call by gain times as much. A limit far above the load that was too much for
-// the call falls at once. It keeps room for what the slowest link carries in the call's time.
-func (w *window) shrink(c *call, gain float64) {
+// the call falls at once. It keeps room for what the slowest link carries in the call's time. Without a backlog, the
+// overload was a single burst, and the limit also keeps the part of it that was served.
+func (w *window) shrink(c *call, gain float64, now time.Time) {
+	least := max(int(leastBytes*c.slowAfter(0)/longQueue), 1)
+	if now.Sub(w.backlogAt) >= memory {
+		least = max(least, w.proven(now))
+	}
 	limit := min(w.limit-int(float64(c.cost)*(1-gain)), c.load*3/2)
-	w.limit = max(limit, int(leastBytes*c.slowAfter(0)/longQueue), 1)
+	w.limit = max(limit, least)
 }
