@@ -255,8 +255,9 @@ func (q *queue) sweep(all int, now time.Time) {
 }
 
 // watchGrowth rejects the overdue calls with soft deadlines when the number of calls has grown. Calls that arrive soon
-// afterwards may be the end of that overload, so they wait for one timeout at most. Relayed calls are exempt: a batch
-// that arrives over a slow link looks like growth, and the earlier gate can tell.
+// afterwards may be the end of that overload, so they wait for three quarters of their timeout at most. A shorter wait
+// would hide further growth. Relayed calls are exempt: a batch that arrives over a slow link looks like growth, and the
+// earlier gate can tell.
 func (q *queue) watchGrowth(all int, now time.Time) {
 	overdue := func(w *waiter) bool { return w.soft && !w.relayed && w.overdue(now) }
 	first, present := slices.IndexFunc(q.waiting, overdue), q.calls+len(q.waiting)
@@ -273,7 +274,7 @@ func (q *queue) watchGrowth(all int, now time.Time) {
 		q.growth.at = now
 	}
 	oldest := q.waiting[first]
-	leftOver := oldest.timeLeft(now) <= 0 && oldest.arrivedAt().Sub(q.growth.at) < 2*memory
+	leftOver := oldest.timeLeft(now) <= oldest.timeout/4 && oldest.arrivedAt().Sub(q.growth.at) < 2*memory
 	if !grew && !leftOver {
 		return
 	}

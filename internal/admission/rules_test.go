@@ -604,7 +604,7 @@ func TestSoftCallsAtTheEndOfAnOverloadDoNotLinger(t *testing.T) {
 		s.soft = true
 		s.growth.at = s.now.Add(-after)
 		waiting := s.begin(20)
-		s.pass(s.timeout - sweepInterval)
+		s.pass(s.timeout*3/4 - sweepInterval)
 		s.want(waiting, 0, 0)
 		s.pass(sweepInterval)
 		s.want(waiting, 0, rejected)
