@@ -36,7 +36,7 @@ var bottlenecks = map[string]bottleneck{
 }
 
 // loadCase is a kind of call at a bottleneck. capacity is how many of them pass it in a second. On a slow disk,
-// it follows from the 192 writes that a client has in progress.
+// that is the rate of 192 concurrent writes.
 type loadCase struct {
 	call, bottleneck        string
 	size, clients, capacity int
