@@ -3,10 +3,10 @@ package check
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
-	"github.com/dialkv/dialkv/jepsen-lite/check/internal/timing"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -15,11 +15,11 @@ import (
 // available.
 type Row struct {
 	Node     string `json:"node"`
-	Side     string `json:"side"` // the nodes on its side of the cut; empty if there was none
+	Side     string `json:"side"` // the nodes on its side of the partition; empty outside of partitions
 	Keyspace string `json:"keyspace"`
 	Op       string `json:"op"`
 	Level    string `json:"level"` // asked for; empty for writes
-	Phase    string `json:"phase"` // before, during or after the faults
+	Phase    string `json:"phase"` // before, during, changing or after; see Availability
 	Ops      int    `json:"ops"`
 	OK       int    `json:"ok"`
 }
@@ -27,7 +27,7 @@ type Row struct {
 // Table has the availability of each kind of call, and the time of the recovery.
 type Table struct {
 	Rows []Row
-	// Recovery is the time from the end of the last fault until every kind of call that had failed
+	// Recovery is the time from the beginning of the last heal until every kind of call that had failed
 	// during a fault succeeded again. Recovered is false if there was no fault or none of the calls
 	// failed, if a fault never ended, or if some kind of call never succeeded again.
 	Recovery  time.Duration
@@ -41,13 +41,15 @@ func (t Table) recoveryMS() *int64 {
 	return new(t.Recovery.Milliseconds())
 }
 
-// Availability counts the served calls per node, kind, level and phase. A call belongs to the phase
-// in which it began.
+// Availability counts the served calls per node, side, kind, level and phase. The phase of a call is during if it
+// began and completed while one fault was in force, and changing if it overlaps an injection or a heal. The other
+// calls are before or after the first fault.
 func Availability(h *history.History) Table {
-	rows, rowOf := map[Row]*Row{}, rowsOf(h)
+	rows, faults := map[Row]*Row{}, placeFaults(h)
 	for i := range h.Ops {
 		op := &h.Ops[i]
 		id := rowOf(op)
+		id.Phase, id.Side = phaseOf(h, faults, op)
 		row := rows[id]
 		if row == nil {
 			row = new(id)
@@ -62,77 +64,70 @@ func Availability(h *history.History) Table {
 	for _, row := range rows {
 		t.Rows = append(t.Rows, *row)
 	}
-	phases := []string{"before", "during", "after"}
+	phases := []string{"before", "during", "changing", "after"}
 	slices.SortFunc(t.Rows, func(a, b Row) int {
 		return cmp.Or(cmp.Compare(a.Keyspace, b.Keyspace), cmp.Compare(a.Op, b.Op), cmp.Compare(a.Level, b.Level), cmp.Compare(a.Node, b.Node),
-			cmp.Compare(slices.Index(phases, a.Phase), slices.Index(phases, b.Phase)))
+			cmp.Compare(slices.Index(phases, a.Phase), slices.Index(phases, b.Phase)), cmp.Compare(a.Side, b.Side))
 	})
 	t.Recovery, t.Recovered = recovery(h)
 	return t
 }
 
-// rowsOf returns a function that returns the row of an operation, without its numbers.
-func rowsOf(h *history.History) func(*history.Op) Row {
-	sides := map[string]string{} // by node
-	return func(op *history.Op) Row {
-		if _, known := sides[op.Node]; !known {
-			sides[op.Node] = side(h, op.Node)
-		}
-		row := Row{Node: op.Node, Side: sides[op.Node], Keyspace: op.Keyspace, Op: string(op.Kind), Phase: phase(h, op.Begin)}
-		if !op.Write() {
-			row.Level = record.Asked(op)
-		}
-		return row
+// rowOf returns the row of an operation, without its side, its phase and its numbers.
+func rowOf(op *history.Op) Row {
+	row := Row{Node: op.Node, Keyspace: op.Keyspace, Op: string(op.Kind)}
+	if !op.Write() {
+		row.Level = record.Asked(op)
 	}
+	return row
 }
 
-func phase(h *history.History, seq int64) string {
+// phaseOf returns the phase of a call and, during a partition, the side of its node. A partition takes
+// precedence over other faults.
+func phaseOf(h *history.History, faults []placedFault, op *history.Op) (phase, side string) {
+	for i := range faults {
+		f := &faults[i]
+		if !f.inForce.Contains(op) {
+			continue
+		}
+		phase = "during"
+		if p := f.partition; p != nil && p.SideOf(op.Node) >= 0 {
+			return phase, strings.Join(p.Sides[p.SideOf(op.Node)].Nodes, ",")
+		}
+	}
 	switch {
-	case h.InFault(seq):
-		return "during"
-	case slices.ContainsFunc(h.Faults, func(w history.Window) bool { return w.Begin < seq }):
-		return "after"
+	case phase != "":
+		return phase, ""
+	case !withoutFault(h, op):
+		return "changing", ""
+	case len(faults) > 0 && faults[0].Begin < op.Begin:
+		return "after", ""
 	}
-	return "before"
+	return "before", ""
 }
 
-// side returns the side of the last partition that the node was on. The detail of a partition lists
-// the nodes of each side, separated by commas, with a bar between the sides.
-func side(h *history.History, node string) string {
-	for _, w := range slices.Backward(h.Faults) {
-		if part := timing.SideIn(w, node); part != "" {
-			return part
-		}
-	}
-	return ""
-}
-
-// recovery returns the longest time from the last heal to the first success, over all kinds of
+// recovery returns the longest time from the beginning of the last heal to the first success, over all kinds of
 // calls that failed during a fault. It returns false if there is no such time.
 func recovery(h *history.History) (time.Duration, bool) {
-	if len(h.Faults) == 0 {
-		return 0, false
-	}
-	var healed history.Window
+	var healed history.Moment
 	for _, w := range h.Faults {
 		if w.End == history.Open {
 			return 0, false
 		}
-		if w.End > healed.End {
-			healed = w
+		if until := h.InForce(w).Until; until.Seq > healed.Seq {
+			healed = until
 		}
 	}
-	stopped, again, rowOf := map[Row]bool{}, map[Row]time.Duration{}, rowsOf(h)
+	stopped, again := map[Row]bool{}, map[Row]time.Duration{}
 	for i := range h.Ops {
 		op := &h.Ops[i]
 		id := rowOf(op)
-		id.Phase = ""
 		switch {
 		case h.InFault(op.Begin) && !record.Served(op):
 			stopped[id] = true
-		case op.Begin > healed.End && record.Served(op):
-			if took, ok := again[id]; !ok || op.Stop-healed.Stop < took {
-				again[id] = op.Stop - healed.Stop
+		case op.Begin > healed.Seq && record.Served(op):
+			if took, ok := again[id]; !ok || op.Stop-healed.T < took {
+				again[id] = op.Stop - healed.T
 			}
 		}
 	}

@@ -110,6 +110,7 @@ func run(h *history.History, o Options) Report {
 		Operations: outcomesOf(h.BeforeLiveness()), Latency: latencies(rec.History), Staleness: []Ages{},
 	}
 	if rec.RealTime() {
+		rep.Figures = figuresOf(rec.History)
 		rep.Staleness = ages(rec)
 	}
 	for _, c := range checkers {

@@ -274,12 +274,12 @@ func TestAvailability(t *testing.T) {
 		got[r.Node+" "+r.Side+" "+r.Op+" "+r.Level+" "+r.Phase] = [2]int{r.Ops, r.OK}
 	}
 	for row, want := range map[string][2]int{
-		"n1 n1,n2 put  before":    {1, 1},
+		"n1  put  before":         {1, 1},
 		"n1 n1,n2 put  during":    {1, 0},
 		"n3 n3 put  during":       {1, 1},
 		"n3 n3 get strong during": {1, 0},
-		"n1 n1,n2 put  after":     {2, 1},
-		"n3 n3 get strong after":  {1, 1},
+		"n1  put  after":          {2, 1},
+		"n3  get strong after":    {1, 1},
 	} {
 		if got[row] != want {
 			t.Errorf("%q: got %v, want %v", row, got[row], want)

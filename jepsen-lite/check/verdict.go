@@ -86,6 +86,8 @@ type Report struct {
 	// checkers outcomes and versions have seen.
 	Skipped []history.Skipped `json:"skipped,omitempty"`
 
+	Figures
+
 	Operations Outcomes  `json:"operations"`
 	Latency    []Latency `json:"latency"`
 	Staleness  []Ages    `json:"staleness"`

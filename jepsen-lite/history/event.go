@@ -137,13 +137,16 @@ type Answer struct {
 
 // Fault is the beginning or the end of a fault. The beginning is recorded before the fault is in
 // force, and the end after the heal was verified. The end may name the lines between which the
-// whole fault was certainly in force.
+// whole fault was certainly in force, and the times at which it came into force and its heal began.
 type Fault struct {
 	Name   string `json:"fault"`
 	Phase  string `json:"phase"` // begin or end
 	Detail string `json:"detail,omitempty"`
 	Since  int64  `json:"since,omitempty"`
 	Until  int64  `json:"until,omitempty"`
+
+	SinceTime time.Duration `json:"since_ns,omitempty"`
+	UntilTime time.Duration `json:"until_ns,omitempty"`
 }
 
 // Phases of a fault.
@@ -309,12 +312,15 @@ func (o *Op) Seen() (values []string, ok bool) {
 	}
 }
 
-// Window is the time during which a fault was in force. End is Open if it was never healed.
+// Window is the time during which a fault may have had an effect: from before its injection until its heal
+// was verified. End is Open if it was never healed. [History.InForce] returns the part in which it was in force.
 type Window struct {
 	Fault, Detail string
 	Begin, End    int64
 	Since, Until  int64 // see Fault; 0 if not recorded
 	Start, Stop   time.Duration
+
+	SinceTime, UntilTime time.Duration // see Fault; 0 if not recorded
 }
 
 // Replica is the last complete dump of a keyspace or group on one node.

@@ -79,7 +79,7 @@ func (h *History) Length() time.Duration {
 	return last
 }
 
-// InFault reports whether a fault was in force at seq.
+// InFault reports whether seq is in the Window of a fault, so that the fault may have had an effect.
 func (h *History) InFault(seq int64) bool {
 	return slices.ContainsFunc(h.Faults, func(w Window) bool { return w.Begin < seq && seq < w.End })
 }

@@ -121,6 +121,7 @@ func (h *History) joinFault(at entry, f *Fault) {
 	switch {
 	case match != nil:
 		match.End, match.Stop, match.Since, match.Until = at.seq, at.t, f.Since, f.Until
+		match.SinceTime, match.UntilTime = f.SinceTime, f.UntilTime
 	case f.Name == judgementFault:
 		h.skip("recorded checker options that do not match this file", 1, int(at.line))
 	default:

@@ -68,6 +68,22 @@ func (r *Recorder) Healed(name, detail string, since, until int64) {
 	r.add(Event{Type: FaultAt, Fault: &Fault{Name: name, Phase: End, Detail: detail, Since: since, Until: until}})
 }
 
+// HealedAfter records the end of a fault that was in force during p. It is Healed with the times, which the
+// lines do not show if no client was active.
+func (r *Recorder) HealedAfter(name, detail string, p Period) {
+	r.add(Event{Type: FaultAt, Fault: &Fault{
+		Name: name, Phase: End, Detail: detail,
+		Since: p.Since.Seq, Until: p.Until.Seq, SinceTime: p.Since.T, UntilTime: p.Until.T,
+	}})
+}
+
+// Now returns the seq of the last line, and the present time.
+func (r *Recorder) Now() Moment {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return Moment{Seq: r.seq, T: time.Since(r.base)}
+}
+
 // Restore records what a restore or a recovery has announced. Call it after the command has ended.
 func (r *Recorder) Restore(announced Restore) {
 	r.mu.Lock()

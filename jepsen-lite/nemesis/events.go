@@ -177,7 +177,10 @@ func (r *runner) overlap(ctx context.Context, s Step, roundFirst bool) (err erro
 	r.progress("%s %s", s.Fault, f.detail)
 	r.rec.Fault(s.Fault, history.Begin, f.detail)
 	d := Done{Fault: s.Fault, Detail: f.detail, Began: began}
-	if err = f.begin(ctx); err == nil {
+	injected := r.rec.Now()
+	err = f.begin(ctx)
+	inForce := history.Period{Since: r.rec.Now()}
+	if err == nil {
 		d.Effect = f.awaitEffect(ctx, time.Now().Add(s.Hold))
 	}
 	if d.Effect == "" && err == nil && f.fallback != nil {
@@ -187,13 +190,16 @@ func (r *runner) overlap(ctx context.Context, s Step, roundFirst bool) (err erro
 		go play()
 	}
 	_ = sleep.For(ctx, cmp.Or(f.healAfter, s.Hold))
+	inForce.Until = r.rec.Now()
 	undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoLimit)
 	defer cancel()
 	_ = f.heal(undo)
 	_ = r.view.cluster.SetFaults(context.WithoutCancel(ctx), nil) // a heal may have failed before that
-	r.rec.Healed(s.Fault, f.detail, 0, 0)
+	r.recordEnd(d, inForce)
 	d.Held = time.Since(began)
-	r.progress("%s ended after %v: %s", s.Fault, d.Held.Round(time.Millisecond), d.Effect)
+	if d.Effect != "" {
+		r.progress("%s: %s", describePeriod(s.Fault, injected, inForce), d.Effect)
+	}
 	<-played
 	_ = r.view.cluster.SetFaults(context.WithoutCancel(ctx), nil) // an event may have raced with the heal
 	switch {

@@ -199,31 +199,32 @@ func (r *runner) injectAndHeal(ctx context.Context, s Step) (healed bool) {
 	f := r.makeFault(ctx, s)
 	r.progress("%s %s", s.Fault, f.detail)
 	r.rec.Fault(s.Fault, history.Begin, f.detail)
+	injected := r.rec.Now()
 	d := Done{Fault: s.Fault, Detail: f.detail, Began: began}
-	var since int64
+	var inForce history.Period
 	defer func() {
 		if v := recover(); v != nil {
 			r.fail("the nemesis crashed: %v\n%s", v, debug.Stack())
 		}
-		until := r.rec.Seq()
-		if d.Effect == "" { // it may never have been in force
-			since, until = 0, 0
-		}
+		inForce.Until = r.rec.Now()
 		if err := retry(context.WithoutCancel(ctx), f.heal); err != nil {
 			r.fail("%s %s was not healed: %v", s.Fault, f.detail, err)
 			return
 		}
-		r.rec.Healed(s.Fault, f.detail, since, until)
+		r.recordEnd(d, inForce)
 		d.Held, healed = time.Since(began), true
 		r.result.Done = append(r.result.Done, d)
-		r.progress("%s healed after %v: %s", s.Fault, d.Held.Round(time.Millisecond), d.Effect)
+		if d.Effect != "" {
+			verified := r.rec.Now().T - inForce.Until.T
+			r.progress("%s; heal verified %s later: %s", describePeriod(s.Fault, injected, inForce), format.Duration(verified), d.Effect)
+		}
 	}()
 	end := time.Now().Add(s.Hold)
 	if err := f.begin(ctx); err != nil {
 		r.fail("%s %s did not begin: %v", s.Fault, f.detail, err)
 		return
 	}
-	since = r.rec.Seq()
+	inForce.Since = r.rec.Now()
 	d.Effect = f.awaitEffect(ctx, end)
 	if f.healAfter > 0 && d.Effect != "" {
 		end = time.Now().Add(f.healAfter)
@@ -239,6 +240,25 @@ func (r *runner) injectAndHeal(ctx context.Context, s Step) (healed bool) {
 		r.fail("%s %s had no effect", s.Fault, f.detail)
 	}
 	return
+}
+
+// recordEnd records the end of a fault. A fault without an effect may never have been in force.
+func (r *runner) recordEnd(d Done, inForce history.Period) {
+	if d.Effect == "" {
+		inForce = history.Period{}
+	}
+	r.rec.HealedAfter(d.Fault, d.Detail, inForce)
+}
+
+// longInjection is the time from which an injection is reported. Some faults, such as late, act mostly during it.
+const longInjection = 500 * time.Millisecond
+
+// describePeriod says how long a fault was in force. began is the beginning of its injection.
+func describePeriod(fault string, began history.Moment, inForce history.Period) string {
+	if took := inForce.Since.T - began.T; took >= longInjection {
+		return fmt.Sprintf("%s injected over %s, then in force for %s", fault, format.Duration(took), format.Duration(inForce.Length()))
+	}
+	return fmt.Sprintf("%s in force for %s", fault, format.Duration(inForce.Length()))
 }
 
 // healLimit is how long a heal may take. A node that starts again reads its whole log.

@@ -127,24 +127,25 @@ func (l *Levels) partition(ctx context.Context, progress func(string)) error {
 	if err := cluster.SetFaults(ctx, append(rules, l.distances...)); err != nil {
 		return err
 	}
-	since := l.seqs()
+	since := l.now()
 	err = sleep.For(ctx, partitioned)
-	until := l.seqs()
+	until := l.now()
 	if err := errors.Join(err, cluster.SetFaults(context.WithoutCancel(ctx), l.distances)); err != nil {
 		return err
 	}
 	for i, r := range l.runs {
-		r.rec.Healed(nemesis.Partition, sides, since[i], until[i])
+		r.rec.HealedAfter(nemesis.Partition, sides, history.Period{Since: since[i], Until: until[i]})
 	}
 	progress(fmt.Sprintf("healed network for %v", duration-healthy-partitioned))
 	return nil
 }
 
-func (l *Levels) seqs() (seqs []int64) {
+// now returns the present moment of each history.
+func (l *Levels) now() (moments []history.Moment) {
 	for _, r := range l.runs {
-		seqs = append(seqs, r.rec.Seq())
+		moments = append(moments, r.rec.Now())
 	}
-	return seqs
+	return moments
 }
 
 // Judge checks each history against all claims of the table.

@@ -151,16 +151,17 @@ type split struct {
 }
 
 func splits(r *record.Record) (splits []split) {
-	for i, w := range r.History.Faults {
-		alone := true
-		for j, o := range r.History.Faults {
-			alone = alone && (i == j || w.End < o.Begin || o.End < w.Begin)
-		}
-		if alone && slices.Contains([]string{"partition", "reset", "isolate-leader", "away"}, w.Fault) {
+	for _, w := range r.History.Faults {
+		if slices.Contains([]string{"partition", "reset", "isolate-leader", "away"}, w.Fault) && alone(r, w) {
 			splits = append(splits, split{w, placed(r, nodesIn(w.Detail))})
 		}
 	}
 	return splits
+}
+
+// alone reports whether no other fault overlaps w.
+func alone(r *record.Record, w history.Window) bool {
+	return !slices.ContainsFunc(r.History.Faults, w.Overlaps)
 }
 
 // placed returns the keyspaces for which, according to the dumps, all of these nodes have a replica
@@ -307,7 +308,7 @@ func unreplicated(r *record.Record, keyspace string) bool {
 func failedForOtherKeys(r *record.Record, op *history.Op, fault int) bool {
 	refused, horizon := op.Code == store.SessionUnreachable || op.Code == store.WritesLost, op.End
 	if fault >= 0 {
-		if w := r.History.Faults[fault]; w.Fault == "down" && w.Since < op.Begin && op.End <= w.Until {
+		if w := r.History.Faults[fault]; w.Fault == "down" && w.Since < op.Begin && op.End <= w.Until && alone(r, w) {
 			refused, horizon = refused || op.Mode == "ap" && !byMajority(op) && unserved(op) && !unreplicated(r, op.Keyspace), w.Since
 		}
 	}

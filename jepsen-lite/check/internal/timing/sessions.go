@@ -124,7 +124,7 @@ func stuckWatch(r *record.Record) *verdict.Violation {
 // whileDown reports whether one node was dead from the beginning of first to the end of last, and all others ran.
 func whileDown(r *record.Record, first, last *history.Op) bool {
 	return slices.ContainsFunc(r.History.Faults, func(w history.Window) bool {
-		return w.Fault == "down" && w.Since < first.Begin && last.End <= w.Until
+		return w.Fault == "down" && w.Since < first.Begin && last.End <= w.Until && alone(r, w)
 	})
 }
 
