@@ -348,5 +348,9 @@ func (s *Stats) add(a history.Answer) {
 
 // Join adds the counts of t to s.
 func (s *Stats) Join(t Stats) {
-	s.OK, s.Failed, s.Unknown, s.Conflicts = s.OK+t.OK, s.Failed+t.Failed, s.Unknown+t.Unknown, s.Conflicts+t.Conflicts
+	s.OK += t.OK
+	s.Failed += t.Failed
+	s.Unknown += t.Unknown
+	s.Dropped += t.Dropped
+	s.Conflicts += t.Conflicts
 }
