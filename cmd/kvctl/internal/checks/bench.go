@@ -30,6 +30,7 @@ func (cs *Commands) Bench() *cobra.Command {
 		Use: "bench KEYSPACE", Short: "measure throughput and latency at each consistency level", Args: cli.RangeArgs(1, 1),
 		Long: `bench runs clients on ten thousand keys with values of 256 bytes, and prints the throughput,
 the latency and the errors. Each client has a session of its own. The first second is not counted.
+Operations that fail count only as errors, not in the throughput or the latency.
 
 The keys have a new random prefix, and bench deletes them at the end, even after Ctrl-C. It does
 not change other keys. Watches of the whole keyspace see its writes.
@@ -143,7 +144,11 @@ func unwritten(err error) error {
 func (cs *Commands) eachSecond(whole time.Duration) func(kvbench.Second) {
 	live := cli.IsTerminal(cs.ui.Err)
 	return func(s kvbench.Second) {
-		line := fmt.Sprintf("%4.0f of %.0f s  %7.0f operations/s  p99 %.1f ms  %d errors", s.At, math.Ceil(whole.Seconds()), s.Ops, s.P99, s.Errors)
+		p99 := "-"
+		if s.Ops > 0 {
+			p99 = fmt.Sprintf("%.1f ms", s.P99)
+		}
+		line := fmt.Sprintf("%4.0f of %.0f s  %7.0f operations/s  p99 %s  %d errors", s.At, math.Ceil(whole.Seconds()), s.Ops, p99, s.Errors)
 		switch last := s.At >= whole.Seconds(); {
 		case live && !last:
 			fmt.Fprintf(cs.ui.Err, "\r%s\x1b[K", line)
@@ -157,8 +162,13 @@ func (cs *Commands) eachSecond(whole time.Duration) func(kvbench.Second) {
 
 func (cs *Commands) benchTable(runs []kvbench.Run) {
 	rows := [][]string{{"LEVEL", "MIX", "CLIENTS", "OPS/S", "P50 MS", "P99 MS", "P99.9 MS", "MAX MS", "ERRORS", "BEHIND", "STALE READS"}}
-	ms := func(v float64) string { return fmt.Sprintf("%.3f", v) }
 	for _, r := range runs {
+		ms := func(v float64) string {
+			if !r.Timed() {
+				return "-"
+			}
+			return fmt.Sprintf("%.3f", v)
+		}
 		rows = append(rows, []string{
 			r.Level, r.Mix, strconv.Itoa(r.Clients), fmt.Sprintf("%.0f", r.Ops),
 			ms(r.P50), ms(r.P99), ms(r.P999), ms(r.Max), strconv.Itoa(r.Errors), strconv.Itoa(r.Behind), r.StaleReads(),

@@ -22,13 +22,21 @@ func TestBenchTable(t *testing.T) {
 		}
 	}
 	// The rows of reads and writes end with empty cells. The columns must be aligned all the same.
-	cs.benchTable([]kvbench.Run{{Level: "eventual", P50: 100000, Reads: &kvbench.Latencies{}, Writes: &kvbench.Latencies{Max: 100000}, Errors: 7}})
+	cs.benchTable([]kvbench.Run{{Level: "eventual", Ops: 1, P50: 100000, Reads: &kvbench.Latencies{}, Writes: &kvbench.Latencies{Max: 100000}, Errors: 7}})
 	head, rest, _ := strings.Cut(out.String()[strings.LastIndex(out.String(), "LEVEL"):], "\n")
 	if strings.Index(head, "ERRORS") != strings.Index(rest, "7") {
 		t.Errorf("errors are not below their name\n%s", &out)
 	}
 	if !strings.Contains(told.String(), "3 × Unavailable") {
 		t.Errorf("%q", &told)
+	}
+}
+
+func TestBenchShowsNoLatencyIfAllOperationsFailed(t *testing.T) {
+	ui, stdout, _ := quiet()
+	New(ui, nil, nil).benchTable([]kvbench.Run{{Level: "strong", Mix: "r100", Clients: 8, Errors: 40}})
+	if got := strings.Join(strings.Fields(stdout.String()), " "); !strings.Contains(got, "strong r100 8 0 - - - - 40") {
+		t.Error(stdout)
 	}
 }
 

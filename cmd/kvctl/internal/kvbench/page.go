@@ -74,8 +74,8 @@ func WritePage(w io.Writer, c Config, runs []Run) error {
 	}
 	v.Charts = []chart{
 		v.latencyChart(),
-		v.overTime("Operations a second", "Operations completed in each second.", func(s Second) float64 { return s.Ops }),
-		v.overTime("99th percentile over time, ms", "Latency of the operations completed in each second. Cluster pauses show as spikes.", func(s Second) float64 { return s.P99 }),
+		v.overTime("Operations a second", "Operations that succeeded in each second.", func(s Second) (float64, bool) { return s.Ops, true }),
+		v.overTime("99th percentile over time, ms", "Latency of the operations that succeeded in each second. The line has a gap where none did.", func(s Second) (float64, bool) { return s.P99, s.Ops > 0 }),
 	}
 	return pageTemplate.Execute(w, v)
 }
@@ -122,12 +122,14 @@ func percentileName(nines int) string {
 	return strconv.FormatFloat(100-math.Pow(10, 2-float64(nines)), 'f', max(nines-2, 0), 64)
 }
 
-func (v *pageView) overTime(title, about string, value func(Second) float64) chart {
+// overTime returns a chart of the seconds. The lines leave out those for which value returns false.
+func (v *pageView) overTime(title, about string, value func(Second) (float64, bool)) chart {
 	c := chart{Title: title, About: about}
 	end, most := 1.0, 0.0
 	for _, r := range v.Runs {
 		for _, s := range r.Seconds {
-			end, most = max(end, s.At), max(most, value(s))
+			at, _ := value(s)
+			end, most = max(end, s.At), max(most, at)
 		}
 	}
 	step := axis.RoundUp(cmp.Or(most/6, 1))
@@ -140,11 +142,18 @@ func (v *pageView) overTime(title, about string, value func(Second) float64) cha
 		c.Y = append(c.Y, tick{y.At(at), number(at)})
 	}
 	for _, r := range v.Runs {
-		var points []string
+		parts := [][]string{nil} // the points between gaps
 		for _, s := range r.Seconds {
-			points = append(points, fmt.Sprintf("%.1f,%.1f", x.At(s.At), y.At(value(s))))
+			last := len(parts) - 1
+			if at, known := value(s); known {
+				parts[last] = append(parts[last], fmt.Sprintf("%.1f,%.1f", x.At(s.At), y.At(at)))
+			} else if len(parts[last]) > 0 {
+				parts = append(parts, nil)
+			}
 		}
-		c.Lines = append(c.Lines, chartLine{r.Name, r.Colour, strings.Join(points, " ")})
+		for _, points := range parts {
+			c.Lines = append(c.Lines, chartLine{r.Name, r.Colour, strings.Join(points, " ")})
+		}
 	}
 	return c
 }

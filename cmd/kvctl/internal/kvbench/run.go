@@ -39,6 +39,9 @@ type Run struct {
 	Seconds []Second   `json:"seconds"`
 }
 
+// Timed reports whether the run has latencies. Operations that failed have none.
+func (r Run) Timed() bool { return r.Ops > 0 || r.Max > 0 }
+
 // Latencies are the latencies of one kind of operation.
 type Latencies struct {
 	Ops  int     `json:"ops"`
