@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/audit"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/causal"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/linear"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/partition"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
@@ -192,7 +193,16 @@ func (s *suite) whyVacuous(name string) string {
 			}
 		}
 	}
-	outlasts := func(f history.Window) bool { return !slices.Contains(lagFree, f.Fault) && readsLate(s.r, f, bound) }
+	if !bounded {
+		return ""
+	}
+	cluster := partition.ClusterOf(s.r.History)
+	outlasts := func(f history.Window) bool {
+		if _, cuts := cluster.Partition(f); cuts { // writes pass again long before the heal is verified
+			f.End = s.r.History.InForce(f).Until.Seq
+		}
+		return !slices.Contains(lagFree, f.Fault) && readsLate(s.r, f, bound)
+	}
 	switch needsFault := bound > 0 && (!s.handmade || len(s.r.History.Faults) > 0); {
 	case bounded && !needsFault && !outlasts(history.Window{Begin: -history.Open, End: history.Open}):
 		return fmt.Sprintf("no key was read more than %v after a write to it; add such a read", bound)

@@ -153,7 +153,7 @@ func roleOf(p *partition.Partition, s partition.Side) Role {
 		return Uncounted
 	case p.Majority(s):
 		return Majority
-	case 2*len(s.Nodes) == p.Nodes:
+	case 2*len(s.Nodes) == len(p.Nodes):
 		return Half
 	}
 	return Minority

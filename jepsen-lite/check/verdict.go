@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -45,7 +46,7 @@ type Compared struct {
 	Ops             int `json:"ops"`
 	ConcurrentPairs int `json:"concurrent_pairs"` // of operations on one key that overlap, a write among them
 	ReadsOfOthers   int `json:"reads_of_others"`  // that returned another session's write
-	ReadsInFault    int `json:"reads_in_fault"`   // answered, called while a fault was in force
+	ReadsInFault    int `json:"reads_in_fault"`   // answered, called during a fault or its heal
 }
 
 // Result is the result of one checker.
@@ -61,6 +62,32 @@ type Result struct {
 	Explanation *Explanation `json:"explanation,omitempty"` // of each Fail of Run, Replay and Verify
 	// Status is set for the claims of Options.AllReads. It tells a guaranteed pass from one that proves nothing.
 	Status guarantee.Status `json:"status,omitempty"`
+	// Porcupine is set for linearizable, if it has checked a key.
+	Porcupine *Porcupine `json:"porcupine,omitempty"`
+}
+
+// Porcupine counts the keys on which the linearizability checker Porcupine has given a second opinion. It
+// leaves out large keys, keys with many unknown outcomes, and those for which the time does not suffice.
+type Porcupine struct {
+	Keys     int `json:"keys"`      // that linearizable has checked
+	Checked  int `json:"checked"`   // of them, by Porcupine too
+	Refuted  int `json:"refuted"`   // of Checked: Porcupine has found a violation
+	TooLarge int `json:"too_large"` // of the others: they have too many operations
+}
+
+// String returns a sentence for people.
+func (p Porcupine) String() string {
+	text := fmt.Sprintf("Porcupine checked %d of %s", p.Checked, show.Count(p.Keys, "key"))
+	switch {
+	case p.Refuted > 0:
+		text += fmt.Sprintf(" too, and found a violation in %d", p.Refuted)
+	case p.Checked > 0:
+		text += " too, and found no violation in them"
+	}
+	if p.TooLarge > 0 {
+		text += fmt.Sprintf("; it skipped %s with too many operations", show.Count(p.TooLarge, "key"))
+	}
+	return text + "."
 }
 
 // NotSeen reports whether the claim has passed although the levels of the reads do not guarantee it.
@@ -71,7 +98,8 @@ func publish(name, claim string, res verdict.Result) Result {
 	c := res.Compared
 	return Result{
 		Name: name, Claim: claim, Verdict: Verdict(res.Verdict), Sentence: res.Sentence, Witness: res.Witness, Stage: res.Stage,
-		Compared: Compared{Ops: c.Ops, ConcurrentPairs: c.ConcurrentPairs, ReadsOfOthers: c.ReadsOfOthers, ReadsInFault: c.ReadsInFault},
+		Porcupine: (*Porcupine)(res.Porcupine),
+		Compared:  Compared{Ops: c.Ops, ConcurrentPairs: c.ConcurrentPairs, ReadsOfOthers: c.ReadsOfOthers, ReadsInFault: c.ReadsInFault},
 	}
 }
 
@@ -109,6 +137,26 @@ func (rep Report) Relevant() []Result {
 	return slices.DeleteFunc(sorted, func(res Result) bool { // a claim that was asked for cannot pass without operations
 		return res.Verdict == Pass && res.Compared.Ops == 0 && (AlwaysRuns(res.Name) || res.Name == "availability")
 	})
+}
+
+// MainClaims returns the results that the check is about: those of Options.AllReads, or else that of the first of
+// Options.Claims, or else that of the first checker that the history promises.
+func (rep Report) MainClaims() []Result {
+	all := rep.Relevant()
+	claimed := slices.DeleteFunc(slices.Clone(all), func(res Result) bool { return res.Status == "" })
+	if len(claimed) > 0 || len(all) == 0 {
+		return claimed
+	}
+	names := slices.DeleteFunc(Names(), AlwaysRuns)
+	if rep.options != nil {
+		names = slices.Concat(rep.options.Claims, names)
+	}
+	for _, name := range names {
+		if i := slices.IndexFunc(all, func(res Result) bool { return res.Name == name }); i >= 0 {
+			return all[i : i+1]
+		}
+	}
+	return all[:1]
 }
 
 // floor has the numbers that a checker must have compared for its pass to count.

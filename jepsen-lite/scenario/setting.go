@@ -40,18 +40,18 @@ func checkerOf(s guarantee.Setting, c guarantee.Claim) string {
 	return "staleness"
 }
 
-// checkersOf returns the checkers for all guarantees of a setting.
-func checkersOf(s guarantee.Setting) []string {
-	checkers := []string{"levels", "convergence", "durability"}
+// checkersOf returns the checkers for all guarantees of a setting, the strongest first.
+func checkersOf(s guarantee.Setting) (checkers []string) {
+	common := []string{"convergence", "durability", "levels"}
 	if s.Level == store.Bounded {
-		return append(checkers, "staleness")
+		return append([]string{"staleness"}, common...)
 	}
 	for _, name := range guarantee.Names() {
 		if c := guarantee.Claim(name); s.Guarantees(c) && !slices.Contains(checkers, checkerOf(s, c)) {
 			checkers = append(checkers, checkerOf(s, c))
 		}
 	}
-	return checkers
+	return append(checkers, common...)
 }
 
 // settingFlags returns the flags of kvctl check run for the setting and the further claims.

@@ -1,7 +1,6 @@
 package tradeoff
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -57,18 +56,7 @@ func (s *Share) add(counts bool) {
 }
 
 // String returns a percentage, or a dash without calls. It never rounds to 0% or 100%.
-func (s Share) String() string {
-	percent := 100 * float64(s.Count) / float64(s.Of)
-	switch {
-	case s.Of == 0:
-		return "-"
-	case 0 < percent && percent < 1:
-		return "<1%"
-	case 99 < percent && percent < 100:
-		return ">99%"
-	}
-	return fmt.Sprintf("%.0f%%", percent)
-}
+func (s Share) String() string { return check.Percent(s.Count, s.Of) }
 
 // Texts returns the costs as cells of a table, in the order of the fields. Reads have a median and a p99, and writes
 // a median.
@@ -89,12 +77,13 @@ func (c Costs) Texts() []string {
 func costsOf(run Run) (c Costs) {
 	h := run.History
 	partition := h.Faults[0]
+	inForce := h.InForce(partition)
 	first, _, _ := strings.Cut(partition.Detail, "|")
 	minority := strings.Split(first, ",")
 	healthy := func(op *history.Op) bool { return op.Start > warmUp && op.End < partition.Begin }
 	// A call that may still be waiting at the heal could succeed because of it.
 	partitioned := func(op *history.Op) bool {
-		return op.Start > partition.Start+grace && op.Start+run.Timeout < partition.Stop && op.End <= partition.Until
+		return inForce.Contains(op) && op.Start > inForce.Since.T+grace && op.Start+run.Timeout < inForce.Until.T
 	}
 	took := map[bool][]float64{} // by whether the call writes
 	for i := range h.Ops {

@@ -9,9 +9,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/partition"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
-	"github.com/dialkv/dialkv/jepsen-lite/check/internal/timing"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -92,16 +92,18 @@ func (t *teller) fault(op *history.Op) string {
 	if i := slices.Index(t.Ops, op.ID); i > 0 {
 		since = t.ops[i-1].Begin
 	}
+	cluster := partition.ClusterOf(t.r.History)
 	for _, w := range slices.Backward(t.r.History.Faults) {
 		if w.Begin > op.End || w.End < since {
 			continue
 		}
 		until := ""
-		if w.End < op.Begin && !t.r.Timeless {
-			until = " until " + seconds(w.Stop)
+		if heal := t.r.History.InForce(w).Until; heal.Seq < op.Begin && !t.r.Timeless {
+			until = " until " + seconds(heal.T)
 		}
+		sides, _ := cluster.Partition(w)
 		for _, candidate := range append([]*history.Op{op}, t.ops...) {
-			if node := nodeOf(candidate); candidate.End > w.Begin && timing.InMinority(w, node) {
+			if node := nodeOf(candidate); candidate.End > w.Begin && sides.CutOff(node) && !sides.OneWay && !sides.Incomplete {
 				return fmt.Sprintf("%s was cut off%s.", show.Text(node), until)
 			}
 		}

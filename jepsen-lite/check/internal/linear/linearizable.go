@@ -39,6 +39,8 @@ type keyVerdict struct {
 	stage         string             // the stages that decided
 	found         *verdict.Violation // in the values, with Fail; in the checker itself, with Invalid
 	revisionError *verdict.Violation // an error in the revisions, whether the values are right or not
+	confirmed     bool               // porcupine has decided too
+	refuted       bool               // porcupine has found no order
 }
 
 // decision is the result of one stage. A stage that cannot decide returns none.
@@ -99,10 +101,13 @@ func (ck *Checker) judgeKeys(keys []record.Ref) {
 		stages[i].shrinkEvidence(ck.r.ActsOf(keys[i]), spare.timeout/2)
 	}
 	for i, s := range stages {
+		var opinions []decision
 		if spare.timeout = time.Until(end) / 2; spare.timeout > 0 && len(s.decisions) > 0 && !s.audited {
-			s.decisions = append(s.decisions, spare.confirm(ck.r.ActsOf(keys[i]))...)
+			opinions = spare.confirm(ck.r.ActsOf(keys[i]))
 		}
-		out := combine(s.decisions, s.revisionError)
+		out := combine(append(s.decisions, opinions...), s.revisionError)
+		out.confirmed = len(opinions) > 0
+		out.refuted = slices.ContainsFunc(opinions, func(d decision) bool { return !d.legal })
 		if out.verdict != verdict.Fail {
 			out.revisionError = s.revisionError
 		}
@@ -209,7 +214,29 @@ func (ck *Checker) Linearizable() verdict.Result {
 		return verdict.Result{Verdict: verdict.Unknown, Sentence: unsupported.Sentence, Witness: unsupported.Witness()}
 	}
 	c.Sessions = ck.r.CountSessions(record.Strong)
-	return ck.summary(rulings, stages).With(c)
+	res := ck.summary(rulings, stages).With(c)
+	res.Porcupine = ck.countOpinions(slices.Concat(slices.Collect(maps.Values(rulings))...))
+	return res
+}
+
+// countOpinions counts the keys that porcupine has decided. It returns nil if there are no keys.
+func (ck *Checker) countOpinions(keys []record.Ref) *verdict.Porcupine {
+	if len(keys) == 0 {
+		return nil
+	}
+	p := &verdict.Porcupine{Keys: len(keys)}
+	for _, k := range keys {
+		out := ck.judgeKey(k)
+		if out.refuted {
+			p.Refuted++
+		}
+		if out.confirmed {
+			p.Checked++
+		} else if len(ck.r.ActsOf(k)) > smallKey {
+			p.TooLarge++
+		}
+	}
+	return p
 }
 
 // withGroupOrder combines the verdict on a key with the proof of the order of its whole group.

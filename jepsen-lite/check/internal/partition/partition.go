@@ -19,9 +19,9 @@ type Side struct {
 
 // Partition is a fault that blocks links between nodes.
 type Partition struct {
-	Sides  []Side // by their first node
-	Nodes  int    // on all sides
-	OneWay bool   // some link is blocked in only one direction
+	Sides  []Side   // by their first node
+	Nodes  []string // of all sides
+	OneWay bool     // some link is blocked in only one direction
 	// Incomplete means that the cluster may have nodes that the history does not name.
 	Incomplete bool
 }
@@ -32,7 +32,13 @@ func (p Partition) SideOf(node string) int {
 }
 
 // Majority reports whether the side has more than half of the nodes.
-func (p Partition) Majority(s Side) bool { return 2*len(s.Nodes) > p.Nodes }
+func (p Partition) Majority(s Side) bool { return 2*len(s.Nodes) > len(p.Nodes) }
+
+// CutOff reports whether the node is on a side that reaches no other, and has no majority.
+func (p Partition) CutOff(node string) bool {
+	i := p.SideOf(node)
+	return i >= 0 && len(p.Sides[i].Reaches) == 0 && !p.Majority(p.Sides[i])
+}
 
 // maxNodes limits the work for a history from another program. A larger partition counts as any other fault.
 const maxNodes = 64
@@ -105,7 +111,7 @@ func divide(nodes []string, blocked func(from, to string) bool) Partition {
 	if len(nodes) > maxNodes || slices.ContainsFunc(nodes, notAName) {
 		return Partition{}
 	}
-	p := Partition{Nodes: len(nodes)}
+	p := Partition{Nodes: nodes}
 	for _, node := range nodes {
 		var reaches []string
 		for _, other := range nodes {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/partition"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
@@ -46,7 +47,7 @@ func Availability(r *record.Record) verdict.Result {
 			continue
 		}
 		where := ""
-		if i := slices.IndexFunc(splits, func(s split) bool { return s.Begin < op.Begin && op.Begin < s.End }); i >= 0 {
+		if i := slices.IndexFunc(splits, func(s split) bool { return s.inForce.Contains(op) }); i >= 0 {
 			if v := splits[i].servedWithoutMajority(op); v != nil {
 				return v.Result("cuts").With(c)
 			}
@@ -144,16 +145,22 @@ func healed(r *record.Record) int64 {
 }
 
 // split is a fault that divides the nodes into sides without contact, while no other fault is in
-// force.
+// force. A call that overlaps its injection or its heal proves nothing about a side.
 type split struct {
 	history.Window
-	placed map[string]bool // keyspaces with a replica of every group on every node
+	partition.Partition
+	inForce history.Period
+	placed  map[string]bool // keyspaces with a replica of every group on every node
 }
 
 func splits(r *record.Record) (splits []split) {
+	cluster := partition.ClusterOf(r.History)
 	for _, w := range r.History.Faults {
-		if slices.Contains([]string{"partition", "reset", "isolate-leader", "away"}, w.Fault) && alone(r, w) {
-			splits = append(splits, split{w, placed(r, nodesIn(w.Detail))})
+		if !slices.Contains([]string{"partition", "reset", "isolate-leader", "away"}, w.Fault) || !alone(r, w) {
+			continue
+		}
+		if p, ok := cluster.Partition(w); ok && strings.Contains(w.Detail, "|") {
+			splits = append(splits, split{w, p, r.History.InForce(w), placed(r, p.Nodes)})
 		}
 	}
 	return splits
@@ -181,20 +188,23 @@ func placed(r *record.Record, nodes []string) map[string]bool {
 	return placed
 }
 
-// majority reports whether a side has a majority of the nodes.
-func (s split) majority(side string) bool { return 2*len(nodesIn(side)) > len(nodesIn(s.Detail)) }
+// onMajority reports whether a node is on a side with a majority of the nodes. known is false if it is on no side.
+func (s split) onMajority(node string) (majority, known bool) {
+	i := s.SideOf(node)
+	return i >= 0 && s.Majority(s.Sides[i]), i >= 0
+}
 
 // requiredPlace returns the place of a call if the side at which it was made must serve it, and
 // otherwise "". It excludes calls that need a majority in the first seconds, until there is a
 // leader. It also excludes reads of a session on cp, because the session may have seen more than
 // the side has.
 func (s split) requiredPlace(op *history.Op) string {
-	side := SideIn(s.Window, op.Node)
-	level, most := record.Asked(op), s.majority(side)
+	most, known := s.onMajority(op.Node)
+	level := record.Asked(op)
 	switch {
-	case side == "" || !s.placed[op.Keyspace] || op.W == "all" || level == "bounded":
+	case !known || !s.placed[op.Keyspace] || op.W == "all" || level == "bounded":
 		return ""
-	case byMajority(op) && (!most || op.Start < s.Start+refusedSeconds*time.Second):
+	case byMajority(op) && (!most || op.Start < s.inForce.Since.T+refusedSeconds*time.Second):
 		return ""
 	case op.Mode == "cp" && !byMajority(op) && level != "eventual":
 		return ""
@@ -205,38 +215,14 @@ func (s split) requiredPlace(op *history.Op) string {
 }
 
 // servedWithoutMajority returns a violation if a call that needs a majority was served by a node on
-// a side without one, entirely during the partition.
+// a side without one. That needs the record of when the partition was certainly in force.
 func (s split) servedWithoutMajority(op *history.Op) *verdict.Violation {
-	side := SideIn(s.Window, op.ServedBy)
-	if side == "" || s.majority(side) || !s.placed[op.Keyspace] || !op.OK() || !byMajority(op) || op.Begin <= s.Since || op.End > s.Until {
+	most, known := s.onMajority(op.ServedBy)
+	if !known || most || s.Until == 0 || !s.placed[op.Keyspace] || !op.OK() || !byMajority(op) {
 		return nil
 	}
 	return verdict.Violationf([]*history.Op{op}, "%s on %s%s at %s requires a majority, but was served by %s, on the minority side of the partition %s",
 		op.Kind, show.Text(op.Keyspace), describeLevel(op), show.Time(op.Start), show.Text(op.ServedBy), s.Detail)
-}
-
-// SideIn returns the side of a partition that a node is on, or "" if the fault has no such side.
-func SideIn(w history.Window, node string) string {
-	if node == "" || !strings.Contains(w.Detail, "|") {
-		return ""
-	}
-	for part := range strings.SplitSeq(w.Detail, "|") {
-		if slices.Contains(nodesIn(part), node) {
-			return strings.TrimSpace(part)
-		}
-	}
-	return ""
-}
-
-// InMinority reports whether a fault is a partition that leaves the node on a side without a majority.
-func InMinority(w history.Window, node string) bool {
-	side := SideIn(w, node)
-	return side != "" && w.Fault != "bridge" && !split{Window: w}.majority(side)
-}
-
-// nodesIn returns the nodes in the detail of a partition or of one side.
-func nodesIn(detail string) []string {
-	return strings.FieldsFunc(detail, func(r rune) bool { return strings.ContainsRune(", |", r) })
 }
 
 // The rest of this file checks calls that name a client and no session: see history.Call.Client.

@@ -29,7 +29,7 @@ type Compared struct {
 	Ops             int
 	ConcurrentPairs int // of operations on one key that overlap, a write among them
 	ReadsOfOthers   int // that returned another session's write
-	ReadsInFault    int // answered, called while a fault was in force
+	ReadsInFault    int // answered, called during a fault or its heal
 
 	// Reports do not include the following fields.
 	Sessions int
@@ -46,7 +46,12 @@ type Result struct {
 	Witness  []int64 // op ids that show it
 	Stage    string  // which part of the checker decided
 	Miss     *Miss   // nil unless the violation is a read that lacks one write
+
+	Porcupine *Porcupine // nil except for linearizable
 }
+
+// Porcupine has the fields of the type in package check.
+type Porcupine struct{ Keys, Checked, Refuted, TooLarge int }
 
 // Miss has the IDs of a wrong read and of the write that it lacks.
 type Miss struct{ Read, Write int64 }
