@@ -36,6 +36,7 @@ type replayOptions struct {
 	timeout           time.Duration
 	maxMemory         uint32 // MiB
 	report            string // directory
+	shown             shown
 }
 
 func (cs *Commands) replayCommand() *cobra.Command {
@@ -82,6 +83,7 @@ without seq. What needs the order between clients is then unknown, and the rest 
 	f.DurationVar(&o.timeout, "timeout", 10*time.Second, "time limit of the search for each claim; reading and checks without a search are not limited")
 	f.Uint32Var(&o.maxMemory, "max-memory", history.DefaultMemory>>20, "reject JSON lines that need more than this many MiB of memory")
 	f.StringVar(&o.report, "report", "", "directory for a report")
+	o.shown.define(f)
 	cli.Complete(cmd, "claim", append(claimNames(), jepsen.Claims()...)...)
 	cli.Complete(cmd, "model", jepsen.Models()...)
 	cli.Complete(cmd, "order", knownOrders...)
@@ -126,7 +128,8 @@ func (cs *Commands) replay(ctx context.Context, path string, o replayOptions) er
 	if result.refused != nil {
 		return result.refused
 	}
-	return cs.judgedBeside(result.unwritten, result.report)
+	o.shown.named = o.claims
+	return cs.judgedBeside(result.unwritten, result.report, o.shown)
 }
 
 // replayed is the result of checking a file.

@@ -29,7 +29,7 @@ func TestTextOfAHistoryCannotImitateTheVerdict(t *testing.T) {
 		rep := check.ReportOf(check.Result{Name: "linearizable", Verdict: verdict, Sentence: forged})
 		rep.Skipped = []history.Skipped{{Reason: forged, Lines: 1, First: 1}}
 		ui, stdout, _ := quiet()
-		New(ui, nil, nil).verdictTable(rep)
+		New(ui, nil, nil).printVerdict(rep, shown{})
 		if strings.Contains(stdout.String(), "\nverdict: pass") {
 			t.Errorf("%s:\n%s", verdict, stdout)
 		}

@@ -2,10 +2,12 @@ package checks
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -15,18 +17,18 @@ import (
 
 // judgedBeside judges a run that may also have failed with err. If the verdict is pass, it returns
 // err. Otherwise it prints err and returns the error for the verdict.
-func (cs *Commands) judgedBeside(err error, rep check.Report) error {
+func (cs *Commands) judgedBeside(err error, rep check.Report, show shown) error {
 	if err != nil {
 		if rep.Verdict == check.Pass {
 			return err
 		}
 		cs.ui.Progress("%v", err)
 	}
-	return cs.judged(rep)
+	return cs.judged(rep, show)
 }
 
 // judged prints the report of the checkers. It returns cli.ErrFailed unless the verdict is pass.
-func (cs *Commands) judged(rep check.Report) error {
+func (cs *Commands) judged(rep check.Report, show shown) error {
 	if cs.ui.WantsJSON() {
 		if rep.Checkers == nil {
 			rep.Checkers = []check.Result{}
@@ -36,7 +38,7 @@ func (cs *Commands) judged(rep check.Report) error {
 		}
 		cs.ui.PrintJSON(rep)
 	} else {
-		cs.verdictTable(rep)
+		cs.printVerdict(rep, show)
 	}
 	if rep.Verdict != check.Pass {
 		return cli.ErrFailed
@@ -44,33 +46,60 @@ func (cs *Commands) judged(rep check.Report) error {
 	return nil
 }
 
-func (cs *Commands) verdictTable(rep check.Report) {
+// shown selects what the terminal shows of a report.
+type shown struct {
+	all   bool     // every checker and every partition
+	named []string // checkers that the user has named
+}
+
+func (s *shown) define(f *pflag.FlagSet) {
+	f.BoolVarP(&s.all, "verbose", "v", false, "list every checker and every partition")
+}
+
+// split returns the results that get a line of their own, and the others, which have all passed.
+func (s shown) split(rep check.Report) (listed, others []check.Result) {
+	named := append(slices.Clone(s.named), "record") // it warns that the file has chosen the options
+	for _, r := range rep.MainClaims() {
+		named = append(named, r.Name)
+	}
+	for _, r := range rep.Relevant() {
+		if s.all || r.Verdict != check.Pass || slices.Contains(named, r.Name) {
+			listed = append(listed, r)
+		} else {
+			others = append(others, r)
+		}
+	}
+	if len(others) == 1 { // its own line is no longer
+		return append(listed, others...), nil
+	}
+	return listed, others
+}
+
+// printVerdict prints the claims and the checkers that did not pass, the table of each partition, and the verdict.
+func (cs *Commands) printVerdict(rep check.Report, show shown) {
 	width, caveats := len(check.Unknown), ""
 	for _, r := range rep.Checkers {
 		width = max(width, len(label(r.Verdict, r.NotSeen())))
-	}
-	for _, r := range rep.Relevant() {
-		if len(rep.Checkers) == 1 && r.Verdict == check.Invalid {
-			break // the last line says it all
-		}
-		mark := cs.ui.VerdictMark(r.Verdict)
 		if r.NotSeen() {
-			mark, caveats = "~", caveats+fmt.Sprintf("   (%s: %s)", r.Name, r.Status)
+			caveats += fmt.Sprintf("   (%s: %s)", r.Name, r.Status)
 		}
-		line := fmt.Sprintf("%s %-20s %-*s", mark, r.Name, width, label(r.Verdict, r.NotSeen()))
-		if r.Compared.Ops > 0 {
-			line += "  " + format.Count(r.Compared.Ops, "operation")
-		}
-		if r.Sentence != "" && r.Explanation == nil {
-			line += "  " + cs.finding(r)
-		}
-		fmt.Fprintf(cs.ui.Out, "%s\n%s", line, cs.indented(r.Explanation))
+	}
+	listed, others := show.split(rep)
+	if len(rep.Checkers) == 1 && rep.Verdict == check.Invalid {
+		listed = nil // the last line says it all
+	}
+	for _, r := range listed {
+		cs.printResult(r, width)
+	}
+	cs.printPartitions(rep.Figures, show.all)
+	if len(others) > 0 {
+		fmt.Fprintf(cs.ui.Out, "%s %d other checkers passed; --verbose lists them\n", cs.ui.VerdictMark(check.Pass), len(others))
 	}
 	for _, s := range rep.Skipped {
 		fmt.Fprintf(cs.ui.Out, "  skipped %s of the history, first at line %d: %s\n", format.Count(s.Lines, "line"), s.First, cs.oneLine(s.Reason))
 	}
 	if rep.RecoveryMS != nil {
-		fmt.Fprintf(cs.ui.Out, "  service resumed %d ms after the last fault was healed\n", *rep.RecoveryMS)
+		fmt.Fprintf(cs.ui.Out, "  every kind of call that had failed succeeded again within %d ms of the last heal\n", *rep.RecoveryMS)
 	}
 	fmt.Fprint(cs.ui.Out, cs.conclusion(rep), caveats)
 	if rep.Seed != 0 {
@@ -80,6 +109,25 @@ func (cs *Commands) verdictTable(rep check.Report) {
 		fmt.Fprintf(cs.ui.Out, "   report: %s", rep.Path)
 	}
 	fmt.Fprintln(cs.ui.Out)
+}
+
+// printResult prints the result of a checker. width is that of the column with the verdict.
+func (cs *Commands) printResult(r check.Result, width int) {
+	mark := cs.ui.VerdictMark(r.Verdict)
+	if r.NotSeen() {
+		mark = "~"
+	}
+	line := fmt.Sprintf("%s %-20s %-*s", mark, r.Name, width, label(r.Verdict, r.NotSeen()))
+	if r.Compared.Ops > 0 {
+		line += "  " + format.Count(r.Compared.Ops, "operation")
+	}
+	if r.Sentence != "" && r.Explanation == nil {
+		line += "  " + cs.finding(r)
+	}
+	fmt.Fprintf(cs.ui.Out, "%s\n%s", line, cs.indented(r.Explanation))
+	if r.Porcupine != nil && r.Verdict != check.Invalid {
+		fmt.Fprintf(cs.ui.Out, "    %s\n", r.Porcupine)
+	}
 }
 
 func label(v check.Verdict, notSeen bool) string {

@@ -56,6 +56,7 @@ type runFlags struct {
 	setting                    settingFlags
 	swarm                      bool
 	restrictions               scenario.Swarm
+	shown                      shown
 }
 
 func (cs *Commands) checkRunCommand() *cobra.Command {
@@ -75,10 +76,11 @@ the second passes. kvctl check list describes the workloads and faults.`,
 			if err := r.complete(cs.ui, cmd.Flags()); err != nil {
 				return err
 			}
-			return cs.checkRun(cmd.Context(), r.world, r.options)
+			return cs.checkRun(cmd.Context(), r.world, r.options, r.shown)
 		},
 	}
 	r.define(cmd.Flags())
+	groupFlags(cmd, runFlagGroups)
 	completeSetting(cmd)
 	cli.Complete(cmd, "entry", workload.EntryNames...)
 	cli.Complete(cmd, "workload", workload.Names...)
@@ -89,10 +91,20 @@ the second passes. kvctl check list describes the workloads and faults.`,
 	return cmd
 }
 
+// runFlagGroups orders the help of check run.
+var runFlagGroups = []flagGroup{
+	{"What to check", []string{"level", "claim", "mode", "w", "nemesis", "time", "seed"}},
+	{"Output", []string{"report", "verbose"}},
+	{"Load", []string{"workload", "beside", "clients", "rate", "entry", "value-size", "watches", "users"}},
+	{"Cluster", []string{"nodes", "world", "latency", "replicas", "groups", "durability", "short-logs"}},
+	{"Further faults and checks", []string{"cut", "events", "other-binary", "finish-upgrade", "restored", "backups", "mirror", "liveness"}},
+	{"Random runs", []string{"swarm", "swarm-restores", "swarm-operator"}},
+}
+
 func (r *runFlags) define(f *pflag.FlagSet) {
 	w, o := &r.world, &r.options
-	f.SortFlags = false // the common ones come first
 	r.setting.define(f)
+	r.shown.define(f)
 	f.StringVarP(&o.Load.Workload, "workload", "w", "register", "what the clients do, such as bank, lock or causal; only register takes --mode, --level and --w")
 	f.StringVar(&r.faults, "nemesis", "partition", "faults, such as partition,kill, or none")
 	f.DurationVar(&o.Load.Duration, "time", 30*time.Second, "how long the load lasts, 12s with --mode, --level or --w; slow heals and bounds prolong it")
@@ -136,6 +148,8 @@ func (r *runFlags) complete(ui *cli.Console, flags *pflag.FlagSet) error {
 	}
 	if !flags.Changed("liveness") {
 		r.options.Liveness = r.options.LivenessByDefault()
+	} else {
+		r.shown.named = append(r.shown.named, "liveness")
 	}
 	r.derive()
 	return nil
@@ -178,12 +192,15 @@ func (r *runFlags) derive() {
 	}
 	w.seed, w.plain, o.World, o.Flags = o.Load.Seed, o.Program != "", w.name, w.flags()
 	o.Load.Timeout = operationTimeout(w.latency)
+	for _, name := range []string{o.Load.Workload, o.Beside} { // some workloads have a checker of their name
+		r.shown.named = append(r.shown.named, strings.TrimPrefix(name, "ap-"))
+	}
 	w.history, w.logRoom = o.ShortHistory(), o.LogRoom()
 }
 
 // checkRun records a run, closes its cluster, and judges the recording. An interrupt ends the
 // recording, and what was recorded until then is judged. A second interrupt ends kvctl.
-func (cs *Commands) checkRun(ctx context.Context, w world, o scenario.Options) error {
+func (cs *Commands) checkRun(ctx context.Context, w world, o scenario.Options, show shown) error {
 	var r *scenario.Recording
 	err := w.cluster(o).Run(ctx, cs.ui, func(c localcluster.Cluster) (err error) {
 		o.Kvctl = cs.kvctl(c)
@@ -199,7 +216,7 @@ func (cs *Commands) checkRun(ctx context.Context, w world, o scenario.Options) e
 	}
 	signal.Reset(os.Interrupt, syscall.SIGTERM)
 	outcome, unwritten := r.Judge()
-	return cs.judgedBeside(errors.Join(err, unwritten), outcome.Report)
+	return cs.judgedBeside(errors.Join(err, unwritten), outcome.Report, show)
 }
 
 // killAll kills all nodes, which is a second faster than letting them leave the cluster.
