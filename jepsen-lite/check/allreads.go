@@ -41,6 +41,9 @@ func (s *suite) checkAllReads(name guarantee.Claim, o Options) Result {
 		_, c.claim, _ = strings.Cut(c.claim, ", ")
 	}
 	c.claim = "at any level, " + c.claim
+	if claim == guarantee.Linearizable {
+		c.judge = (*suite).linearizableWithRevisions
+	}
 	// The guarantee of a level must hold whatever the clocks say, so real time orders writes only for other claims.
 	beyondLevels := s.r.Any(func(op *history.Op) bool {
 		return op.Kind == history.Get && (record.Caller(op) == "" || !promisedBy[claim](op))
@@ -56,10 +59,49 @@ func (s *suite) checkAllReads(name guarantee.Claim, o Options) Result {
 	for _, op := range raised.r.Ops {
 		s.raised[op.ID] = true
 	}
-	if n := answeredGets(s.r) - answeredGets(raised.r); n > 0 && res.Verdict != verdict.Fail {
-		res.Sentence += fmt.Sprintf("; %d of %d gets were left out, because this claim does not support their keys, or several writes had their value", n, answeredGets(s.r))
+	out := s.explained(c, res, raised)
+	if claim == guarantee.Linearizable && out.Verdict != Fail {
+		out = s.withWeakerClaims(out, o)
 	}
-	return s.withStatus(claim, s.explained(c, res, raised))
+	out.LeftOut = answeredGets(s.r) - answeredGets(raised.r)
+	if out.LeftOut > 0 && out.Verdict != Fail {
+		out.Sentence += fmt.Sprintf("; %d of %d gets were left out, because this claim does not support their keys, or several writes had their value", out.LeftOut, answeredGets(s.r))
+	}
+	return s.withStatus(claim, out)
+}
+
+// linearizableWithRevisions checks the values and the revisions of a rewritten history. The checker versions sees only
+// the recorded history, in which the revisions of weak reads need not follow real time.
+func (s *suite) linearizableWithRevisions() verdict.Result {
+	res := s.linear.Linearizable()
+	if res.Verdict == verdict.Fail {
+		return res
+	}
+	if v := s.linear.CheckRevisions(new(verdict.Compared)); v != nil {
+		return v.Result("revisions").With(res.Compared)
+	}
+	return res
+}
+
+// impliedByLinearizable has the strongest claims that linearizability implies. Between them, they imply all others.
+var impliedByLinearizable = []guarantee.Claim{guarantee.FreshReads, guarantee.Causal, guarantee.Sequential}
+
+// withWeakerClaims turns a result of linearizable into a Fail if a claim fails that it implies. Their checkers also
+// order writes by contexts, dots and dumps, and tell equal values apart by their revisions.
+func (s *suite) withWeakerClaims(res Result, o Options) Result {
+	scratch := *s // the operations that these claims judge do not count as checked
+	scratch.raised = map[int64]bool{}
+	o.PorcupineTimeout = -time.Hour // no search: by the values alone, the weaker claims find nothing new
+	for _, claim := range impliedByLinearizable {
+		weaker := scratch.checkAllReads(claim, o)
+		if weaker.Verdict != Fail {
+			continue
+		}
+		weaker.Name, weaker.Claim, weaker.Compared, weaker.Reason = res.Name, res.Claim, res.Compared, WeakerClaimFailed
+		weaker.Sentence = fmt.Sprintf("%s; this violates %s, which %s implies", strings.TrimSuffix(weaker.Sentence, "."), claim, res.Name)
+		return weaker
+	}
+	return res
 }
 
 // withStatus sets the Status of a result. A claim is guaranteed if the setting of every judged read guarantees it.

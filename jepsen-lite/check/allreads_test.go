@@ -115,7 +115,7 @@ func TestRepeatedValuesFailOnlyClaimsThatTheStoreBreaks(t *testing.T) {
 					switch res := Verify(h, claim); {
 					case res.Verdict == Fail && res.Explanation != nil:
 						got[i] = 'x'
-					case res.Verdict != Pass && !strings.HasPrefix(res.Sentence, nothingCompared):
+					case res.Verdict != Pass && !res.Reason.Vacuous():
 						t.Fatalf("%s: %+v", mode, res)
 					}
 				}
@@ -123,6 +123,30 @@ func TestRepeatedValuesFailOnlyClaimsThatTheStoreBreaks(t *testing.T) {
 			if string(got) != want {
 				t.Errorf("a %s store that keeps %s fails %s of %s, want %s", mode, keeps, got, claims, want)
 			}
+		}
+	}
+}
+
+// The values of each history fit a single copy.
+func TestLinearizableUsesTheRecordedOrder(t *testing.T) {
+	const overlapping = "s1 1-4 put x a rev=1; s2 2-3 put x b rev=2;"
+	for _, c := range []struct {
+		mode, rows string
+		want       Verdict
+		reason     Reason
+	}{
+		{"cp", overlapping + "s2 5-6 get x b rev=2", Pass, ""},
+		{"cp", overlapping + "s2 5-6 get x a rev=1", Fail, ""},
+		// No weaker claim fails here.
+		{"cp", "s1 1-90 put x a rev=1; s2 2-91 put x b rev=2; s3 5-6 get x b rev=2; s4 7-8 get x a rev=1", Fail, ""},
+		{"cp", "s1 1-2 put x a rev=1; s1 3-4 put x b rev=2; s1 5-6 put x a rev=3; s2 7-8 get x a rev=3", Pass, ""},
+		{"cp", "s1 1-2 put x a rev=1; s1 3-4 put x b rev=2; s1 5-6 put x a rev=3; s2 7-8 get x a rev=1", Fail, WeakerClaimFailed},
+		{"lww", "s1 1-4 put x a dot=n:1; s2 2-3 put x b dot=n:2; s2 5-6 get x b", Pass, ""},
+		{"lww", "s1 1-4 put x a dot=n:1; s2 2-3 put x b dot=n:2; s2 5-6 get x a", Fail, WeakerClaimFailed},
+	} {
+		res := Verify(eventual(t, c.mode, c.rows), guarantee.Linearizable)
+		if res.Name != "linearizable" || res.Verdict != c.want || res.Reason != c.reason || (res.Explanation != nil) != (c.want == Fail) {
+			t.Errorf("%+v: %+v", c, res)
 		}
 	}
 }

@@ -179,11 +179,12 @@ func (s *suite) hasSiblings() bool {
 // owesAvailability reports whether the history has faults, or calls that must keep their order without them.
 func (s *suite) owesAvailability() bool { return len(s.r.History.Faults) > 0 || s.r.HasClients() }
 
-// whyVacuous returns why the named checker could not have failed and what to change, or "".
-func (s *suite) whyVacuous(name string) string {
+// whyVacuous returns why the named checker could not have failed, and a sentence that says what to change. Both are
+// empty if it could have failed.
+func (s *suite) whyVacuous(name string) (verdict.Reason, string) {
 	claim, early := guarantee.Claim(name), s.r.Ops[:min(len(s.r.Ops), 2000)] // the first calls usually suffice
 	if need := sessionNeeds[claim]; need != "" && !testsSessions(early, claim) && !testsSessions(s.r.Ops, claim) {
-		return "no session " + need + "; add such calls, and carry the session from each call to the next"
+		return verdict.UntestedSession, "no session " + need + "; add such calls, and carry the session from each call to the next"
 	}
 	bound, bounded := claim.Bound()
 	for _, op := range s.r.Ops {
@@ -194,7 +195,7 @@ func (s *suite) whyVacuous(name string) string {
 		}
 	}
 	if !bounded {
-		return ""
+		return "", ""
 	}
 	cluster := partition.ClusterOf(s.r.History)
 	outlasts := func(f history.Window) bool {
@@ -205,15 +206,15 @@ func (s *suite) whyVacuous(name string) string {
 	}
 	switch needsFault := bound > 0 && (!s.handmade || len(s.r.History.Faults) > 0); {
 	case bounded && !needsFault && !outlasts(history.Window{Begin: -history.Open, End: history.Open}):
-		return fmt.Sprintf("no key was read more than %v after a write to it; add such a read", bound)
+		return verdict.NoLateRead, fmt.Sprintf("no key was read more than %v after a write to it; add such a read", bound)
 	case needsFault && !slices.ContainsFunc(s.r.History.Faults, outlasts):
 		advice := "a longer partition"
 		if !s.handmade {
 			advice = fmt.Sprintf("run with --level, --nemesis partition, --time %v and the default --rate", 2*bound+10*time.Second)
 		}
-		return fmt.Sprintf("no fault lasted long enough for a read to be stale by %v; use a smaller bound, or %s", bound, advice)
+		return verdict.ShortFaults, fmt.Sprintf("no fault lasted long enough for a read to be stale by %v; use a smaller bound, or %s", bound, advice)
 	}
-	return ""
+	return "", ""
 }
 
 // lagFree lists the faults that hold back no write from a replica.

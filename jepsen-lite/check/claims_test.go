@@ -2,7 +2,6 @@ package check
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
@@ -14,7 +13,7 @@ func outcomeOf(res Result) string {
 	switch {
 	case res.Verdict == Pass:
 		return "p"
-	case res.Status == guarantee.NotChecked && strings.HasPrefix(res.Sentence, nothingCompared+": "):
+	case res.Status == guarantee.NotChecked && res.Reason.Vacuous():
 		return "-"
 	}
 	return fmt.Sprint(res)
@@ -90,6 +89,28 @@ func TestPassSaysWhetherItIsGuaranteed(t *testing.T) {
 	} {
 		h := checktest.Script(t, c.mode, fmt.Sprintf("s1 1-2 put x a %s\ns1 3000-3001 get x a %s", c.put, c.get))
 		if res := Verify(h, c.claim); res.Verdict != Pass || res.Status != c.want {
+			t.Errorf("%+v: %+v", c, res)
+		}
+	}
+}
+
+func TestResultHasItsReasonAsAValue(t *testing.T) {
+	const shortFault = `; ks line 5 {"type":"fault","fault":"partition","phase":"begin"}; ks line 900 {"type":"fault","fault":"partition","phase":"end"}`
+	for _, c := range []struct {
+		claim   guarantee.Claim
+		rows    string
+		reason  Reason
+		leftOut int
+	}{
+		{"linearizable", "s2 30-40 get x a", "", 0},
+		{"linearizable", "s2 30-40 get x nil", "", 0},
+		{"linearizable", "s2 30-40 get y nil", NoReads, 0},
+		{"read-your-writes", "s2 30-40 get x a", UntestedSession, 0},
+		{"bounded:1s", "s2 30-40 get x a", NoLateRead, 0},
+		{"bounded:1s", "s2 2000-2001 get x a" + shortFault, ShortFaults, 0},
+		{"causal", `s1 30-40 get x a; s1 50-60 put y b call{"ttl_ms":9000}; s1 70-80 get y b`, "", 1},
+	} {
+		if res := Verify(eventual(t, "lww", "s1 10-20 put x a;"+c.rows), c.claim); res.Reason != c.reason || res.LeftOut != c.leftOut {
 			t.Errorf("%+v: %+v", c, res)
 		}
 	}

@@ -67,6 +67,9 @@ func (s *sample) revision(i int) int {
 	return s.ops[i].rev
 }
 
+// linearizableByRevisions makes fitsSingleCopy keep both real time and the order of the revisions.
+const linearizableByRevisions = "linearizable by revisions"
+
 // fitsSingleCopy tries every order of the remaining operations on one copy of the data.
 func (s *sample) fitsSingleCopy(claim string, rest opSet, state [2]string) bool {
 	if rest&s.where(func(op *sampleOp) bool { return !op.unknown }) == 0 {
@@ -75,12 +78,15 @@ func (s *sample) fitsSingleCopy(claim string, rest opSet, state [2]string) bool 
 	for i := range rest.all() {
 		op, next := &s.ops[i], state
 		fits := !op.reads || state[op.key] == s.values(op.saw)
+		ordered := func(other *sampleOp) bool { // by its revision, relative to op
+			return claim == "sequential" || (claim == linearizableByRevisions && other.key == op.key)
+		}
 		for j := range rest.all() {
-			first := s.ops[j].precedes(op) && (claim == "linearizable" || s.ops[j].session == op.session)
-			fits = fits && !first && !(claim == "sequential" && 0 < s.position(j) && s.position(j) < s.position(i))
+			first := s.ops[j].precedes(op) && (claim != "sequential" || s.ops[j].session == op.session)
+			fits = fits && !first && !(ordered(&s.ops[j]) && 0 < s.position(j) && s.position(j) < s.position(i))
 			for k := range s.ops { // a revision names one state, so no write comes between two operations that have it
 				placed := !rest.has(k) && (s.ops[k].writes() || s.judges(claim, &s.ops[k]))
-				fits = fits && !(claim == "sequential" && op.writes() && placed && s.position(j) == s.position(k)|1)
+				fits = fits && !(ordered(&s.ops[j]) && ordered(&s.ops[k]) && op.writes() && placed && s.position(j) == s.position(k)|1)
 			}
 		}
 		if op.writes() && op.kind != "delete" {

@@ -154,7 +154,8 @@ func checkIsolation(txns []isolation.Transaction, level isolation.Level, timeout
 	case found.Anomaly != nil:
 		out.Verdict, out.Sentence, out.Witness = verdict.Fail, found.Anomaly.Name+": "+found.Anomaly.Sentence, found.Anomaly.Transactions
 	case found.Reads == 0 || found.Writes == 0:
-		out.Verdict, out.Sentence = verdict.Invalid, "nothing was compared: no transaction has read what another one wrote"
+		out.Verdict, out.Reason = verdict.Invalid, verdict.NoReads
+		out.Sentence = nothingCompared + ": no transaction has read what another one wrote"
 	default:
 		out.Verdict, out.Sentence = verdict.Pass, fmt.Sprintf("one order of the transactions explains their %s and %s", show.Count(found.Reads, "read"), show.Count(found.Writes, "write"))
 	}

@@ -49,16 +49,11 @@ func (s *sample) results(t *testing.T) map[string]Result {
 
 // implied returns the claims that must hold in the sample if another one does.
 func (s *sample) implied(claim string) []string {
-	// A single copy keeps no siblings. It is checked by the values, and other checkers compare revisions and dumps.
-	byValues := s.mode != "siblings" && !s.revisions && !s.dots && !s.dumps
-	for _, op := range s.ops { // only the other checkers learn from a context that a pending write has happened
-		byValues = byValues && op.covers&^s.where(func(w *sampleOp) bool { return w.precedes(&op) }) == 0
-	}
 	allCausal := !s.eventual && s.where(func(op *sampleOp) bool { return op.reads && !s.judges("causal", op) }) == 0
 	hasDeletes := s.where(func(op *sampleOp) bool { return op.kind == "delete" }) != 0 // causal compares their times
 	switch {
-	case claim == "linearizable" && s.eventual && byValues:
-		return []string{"sequential", "fresh-reads", "causal"}
+	case claim == "linearizable" && s.eventual:
+		return append([]string{"sequential", "fresh-reads", "bounded:150ms"}, sessionClaims...)
 	case claim == "sequential" && allCausal && !s.dumps && !hasDeletes, claim == "causal-convergence":
 		return []string{"causal"}
 	case claim == "causal" && s.eventual:
@@ -69,7 +64,18 @@ func (s *sample) implied(claim string) []string {
 	return nil
 }
 
-// withinLimit reports whether sequential has passed by the values alone where docs/history-format.md allows that: a
+// holdsWithEvidence is like holds. If all reads are checked, linearizable also requires the order of the revisions, and
+// the claims that it implies.
+func (s *sample) holdsWithEvidence(claim string) bool {
+	if claim != "linearizable" || !s.eventual {
+		return s.holds(claim)
+	}
+	all := s.where(func(op *sampleOp) bool { return op.writes() || op.reads })
+	violated := func(weaker string) bool { return !s.holds(weaker) }
+	return s.fitsSingleCopy(linearizableByRevisions, all, [2]string{}) && !slices.ContainsFunc(s.implied(claim), violated)
+}
+
+// withinLimit reports whether a claim has passed by the values alone where docs/history-format.md allows that: a
 // delete without outcome may explain an absent key with revision 0.
 func (s *sample) withinLimit(res Result) bool {
 	bare, applies := *s, false
@@ -78,7 +84,7 @@ func (s *sample) withinLimit(res Result) bool {
 		deletes := s.where(func(d *sampleOp) bool { return d.kind == "delete" && d.unknown && d.key == op.key })
 		bare.ops[i].rev, applies = 0, applies || op.reads && op.saw == 0 && op.rev == 0 && deletes != 0
 	}
-	return applies && res.Name == "sequential" && res.Verdict == Pass && bare.holds(res.Name)
+	return applies && (res.Name == "sequential" || res.Name == "linearizable") && res.Verdict == Pass && bare.holds(res.Name)
 }
 
 func TestClaimsAgreeWithTheirDefinitions(t *testing.T) {
@@ -98,7 +104,7 @@ func TestClaimsAgreeWithTheirDefinitions(t *testing.T) {
 				}
 			}
 			want := Fail
-			if s.holds(claim) || s.withinLimit(res) {
+			if s.holdsWithEvidence(claim) || s.withinLimit(res) {
 				want = Pass
 			}
 			if counts[claim+" "+string(want)]++; res.Verdict != want {

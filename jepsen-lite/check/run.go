@@ -1,7 +1,6 @@
 package check
 
 import (
-	"cmp"
 	"fmt"
 	"runtime/debug"
 	"slices"
@@ -208,9 +207,13 @@ func (c checker) run(s *suite, o Options) (res verdict.Result) {
 	if res.Verdict != verdict.Pass || o.vacuous || c.floor == (floor{}) && !slices.Contains(o.Claims, c.name) {
 		return res
 	}
-	if why := s.whyVacuous(c.name); why != "" || c.floor.vacuous(res.Compared) {
-		res.Verdict, res.Stage = verdict.Invalid, nothingCompared
-		res.Sentence = nothingCompared + ": " + cmp.Or(why, "no read that this claim applies to returned a value; add writes, and reads of them")
+	reason, why := s.whyVacuous(c.name)
+	if reason == "" && c.floor.vacuous(res.Compared) {
+		reason, why = verdict.NoReads, "no read that this claim applies to returned a value; add writes, and reads of them"
+	}
+	if reason != "" {
+		res.Verdict, res.Reason, res.Stage = verdict.Invalid, reason, nothingCompared
+		res.Sentence = nothingCompared + ": " + why
 	}
 	return res
 }

@@ -40,6 +40,27 @@ func Worst(results []Result) Verdict {
 	return Invalid
 }
 
+// Reason tells programs why a checker has reached its verdict, so that they need not read its Sentence. It is empty
+// if none of the constants applies.
+type Reason string
+
+// The reasons for which a result is Invalid, because the calls could not have violated the claim.
+const (
+	NoReads         Reason = "no-reads"         // no read that the claim applies to returned a value
+	UntestedSession Reason = "untested-session" // no session made the calls that the claim constrains
+	NoLateRead      Reason = "no-late-read"     // no key was read later than the bound after a write to it
+	ShortFaults     Reason = "short-faults"     // no fault lasted from a write until such a read
+)
+
+// WeakerClaimFailed is the reason of a Fail if the values alone do not refute the claim, but the history violates
+// another claim that it implies.
+const WeakerClaimFailed Reason = "weaker-claim-failed"
+
+// Vacuous reports whether the reason says that the calls could not have violated the claim.
+func (r Reason) Vacuous() bool {
+	return r == NoReads || r == UntestedSession || r == NoLateRead || r == ShortFaults
+}
+
 // Compared has the numbers of operations that a checker has compared. A pass without any proves
 // nothing.
 type Compared struct {
@@ -58,6 +79,9 @@ type Result struct {
 	Sentence string   `json:"sentence"` // what was found, for people
 	Witness  []int64  `json:"witness"`  // op ids that show it, at most 8
 	Stage    string   `json:"-"`        // which part of the checker decided
+	Reason   Reason   `json:"-"`
+	// LeftOut counts the answered gets that a claim of Options.AllReads could not check.
+	LeftOut int `json:"-"`
 
 	Explanation *Explanation `json:"explanation,omitempty"` // of each Fail of Run, Replay and Verify
 	// Status is set for the claims of Options.AllReads. It tells a guaranteed pass from one that proves nothing.
@@ -98,6 +122,7 @@ func publish(name, claim string, res verdict.Result) Result {
 	c := res.Compared
 	return Result{
 		Name: name, Claim: claim, Verdict: Verdict(res.Verdict), Sentence: res.Sentence, Witness: res.Witness, Stage: res.Stage,
+		Reason:    Reason(res.Reason),
 		Porcupine: (*Porcupine)(res.Porcupine),
 		Compared:  Compared{Ops: c.Ops, ConcurrentPairs: c.ConcurrentPairs, ReadsOfOthers: c.ReadsOfOthers, ReadsInFault: c.ReadsInFault},
 	}

@@ -86,7 +86,8 @@ func (h *History) checkClaim(m model, o Options, claim string) check.Result {
 		res = h.explainDisorder(res)
 	case res.Verdict != check.Pass:
 	case res.Compared.ReadsOfOthers == 0 && !slices.Contains(registerClaims[1:], claim): // those may be about the reads of one process
-		res.Verdict, res.Sentence = check.Invalid, "nothing was compared: no operation has read what another one wrote"
+		res.Verdict, res.Reason = check.Invalid, check.NoReads
+		res.Sentence = "nothing was compared: no operation has read what another one wrote"
 	case res.Compared.Ops < o.Floor:
 		res.Verdict, res.Sentence = check.Invalid, fmt.Sprintf("not enough data: a pass needs %d operations, but the history has %d", o.Floor, res.Compared.Ops)
 	}

@@ -37,7 +37,7 @@ func (h *History) runSessionChecker(o Options) check.Result {
 	}
 	res := results[i]
 	if res.Verdict == check.Invalid && !slices.ContainsFunc(own.Ops, func(op history.Op) bool { return op.Kind == history.Get }) {
-		res.Sentence = "nothing was compared: the history has no completed read"
+		res.Reason, res.Sentence = check.NoReads, "nothing was compared: the history has no completed read"
 	}
 	if read, value := unwrittenValue(own.Ops); read != nil && res.Verdict != check.Fail {
 		res.Verdict, res.Witness = check.Fail, []int64{read.ID}

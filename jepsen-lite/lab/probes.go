@@ -7,7 +7,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
@@ -194,7 +193,7 @@ func judge(ctx context.Context, c *call) (any, error) {
 	}
 	rep := check.Run(h, check.Options{Claims: listed(c.given["claims"]), Floor: new(0)})
 	// Copies of released lessons name session claims that they do not test. The other claims then decide.
-	untested := func(r check.Result) bool { return strings.HasPrefix(r.Sentence, "nothing was compared: no session") }
+	untested := func(r check.Result) bool { return r.Reason == check.UntestedSession }
 	if tested := slices.DeleteFunc(slices.Clone(rep.Checkers), untested); len(rep.Checkers)-len(tested) < len(listed(c.given["claims"])) {
 		rep.Verdict = check.Worst(tested)
 	}

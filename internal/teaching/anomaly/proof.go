@@ -2,7 +2,6 @@ package anomaly
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
@@ -33,12 +32,16 @@ func (p *prover) violated(ops []history.Op) (bool, error) {
 		h.Ops = slices.Insert(h.Ops, 0, history.Op{Call: get, Answer: history.Answer{Outcome: store.OK, Found: new(false)}})
 	}
 	result := check.Verify(h, guarantee.Claim(p.model))
+	if result.Verdict == check.Fail {
+		// The model is about values and times, and a weaker claim may fail by a context that students do not see.
+		return result.Reason != check.WeakerClaimFailed, nil
+	}
 	// A history in which no read could have failed satisfies the model. One with unchecked reads need not.
-	holds := result.Verdict == check.Pass || len(ops) == 0 || strings.HasPrefix(result.Sentence, "nothing was compared")
-	if result.Verdict != check.Fail && (!holds || strings.Contains(result.Sentence, "gets were left out")) {
+	holds := result.Verdict == check.Pass || len(ops) == 0 || result.Reason.Vacuous()
+	if !holds || result.LeftOut > 0 {
 		return false, errorf(store.TooLarge, "the check of %s is undecided: %s", p.model, result.Sentence)
 	}
-	return result.Verdict == check.Fail, nil
+	return false, nil
 }
 
 // shrink returns the operations that prove a violation: it disappears if one of the reads is left out, or

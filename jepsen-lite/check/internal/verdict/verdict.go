@@ -24,6 +24,17 @@ const (
 // WorstFirst lists the verdicts in the order in which they decide a combined result.
 var WorstFirst = []Verdict{Fail, Invalid, Unknown, Pass}
 
+// Reason tells programs why a checker has reached its verdict.
+type Reason string
+
+// The reasons have the values and meanings of those in package check.
+const (
+	NoReads         Reason = "no-reads"
+	UntestedSession Reason = "untested-session"
+	NoLateRead      Reason = "no-late-read"
+	ShortFaults     Reason = "short-faults"
+)
+
 // Compared has the numbers of operations that a checker has compared.
 type Compared struct {
 	Ops             int
@@ -41,6 +52,7 @@ type Compared struct {
 // Result is the result of one checker.
 type Result struct {
 	Verdict  Verdict
+	Reason   Reason
 	Compared Compared
 	Sentence string  // what was found, for people
 	Witness  []int64 // op ids that show it
