@@ -39,6 +39,7 @@ func (k *Keyspace) readRecorded(ctx context.Context, ks shard.Keyspace, group st
 	withDots.Siblings = q.Siblings || ks.Mode != store.CP && !q.Count && !q.Leases
 	page, err := k.unrecorded().readGroup(ctx, ks, group, withDots, s)
 	if err != nil {
+		call.Reject(q)
 		return page, err
 	}
 	call.Read(q, page)

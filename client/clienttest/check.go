@@ -61,7 +61,7 @@ func (c *Cluster) Violation(claim string, keyspaces ...string) string {
 	}
 	record := c.record(keyspaces)
 	result := verify(record.History, parsed)
-	_, aboutTime := parsed.Bound()
+	bound, aboutTime := parsed.Bound()
 	reason := record.Gap
 	switch {
 	case result.Verdict == check.Fail:
@@ -79,10 +79,13 @@ func (c *Cluster) Violation(claim string, keyspaces ...string) string {
 		reason = "a session continues a token that is not the latest of one recorded session"
 	case result.Verdict == check.Pass:
 		return ""
-	case !slices.ContainsFunc(record.History.Ops, func(op history.Op) bool { return op.Kind == history.Get && *op.Found }):
+	case !slices.ContainsFunc(record.History.Ops, func(op history.Op) bool { return op.Kind == history.Get && op.OK() && *op.Found }):
 		reason = "no Get or Scan returned a value, and the results of writes such as Increment are not checked; read the keys that the test writes"
 	case result.Verdict == check.Unknown:
 		reason = "it is undecided; try fewer calls or sessions: " + result.Sentence
+	case result.Reason == check.ShortFaults:
+		reason = fmt.Sprintf("no fault lasted from a write until a read of its key %v later; make a longer partition, "+
+			"or set Config.Bound to %[1]v and call RunWithFaults for at least %v", bound, faultPause+bound+pastBound)
 	default:
 		reason = result.Sentence
 	}

@@ -313,6 +313,50 @@ func TestRunDrawsEveryFaultAndCancelsItsSteps(t *testing.T) {
 	})
 }
 
+// runPrices lets every node write a key, and read it at a level, during random faults.
+func runPrices(t *testing.T, c *clienttest.Cluster, mode store.Mode, d time.Duration, level client.Option) {
+	c.Create(clienttest.Keyspace{Name: "prices", Mode: mode})
+	c.RunWithFaults(d, func(node string, app *client.Client) {
+		prices := app.Keyspace("prices").With(client.In(new(client.Session)))
+		_, _ = prices.Get(t.Context(), "tea", level)
+		_, _ = prices.Put(t.Context(), "tea", []byte(node))
+		time.Sleep(400 * time.Millisecond)
+	})
+}
+
+func TestRunOutlastsTheBoundOfItsReads(t *testing.T) {
+	linktest.Large(t)
+	for _, mode := range []store.Mode{store.CP, store.AP} {
+		for _, bound := range []time.Duration{time.Second, 5 * time.Second, 30 * time.Second} {
+			recorded(t, 3, func(t *testing.T, c *clienttest.Cluster, complaint func(string, ...string) string) {
+				runPrices(t, c, mode, bound+4500*time.Millisecond, client.Bounded(bound))
+				wantComplaint(t, fmt.Sprint(mode, " ", bound), complaint(fmt.Sprint("bounded:", bound)), "")
+			})
+		}
+	}
+}
+
+func TestAdviceMakesABoundCheckable(t *testing.T) {
+	const advice = "set Config.Bound to 5s and call RunWithFaults for at least 9.5s"
+	const d = 9500 * time.Millisecond
+	recorded(t, 3, func(t *testing.T, c *clienttest.Cluster, complaint func(string, ...string) string) {
+		runPrices(t, c, store.CP, d, client.At(client.Eventual))
+		wantComplaint(t, "without a bound", complaint("bounded:5s"), advice)
+	})
+	clienttest.Bubble(t, func(t *testing.T) {
+		c := clienttest.Start(t, clienttest.Config{Record: true, Bound: 5 * time.Second})
+		runPrices(t, c, store.CP, d, client.At(client.Eventual))
+		wantComplaint(t, "with the bound", c.Violation("bounded:5s"), "Stale read")
+	})
+}
+
+func TestBoundDoesNotExtendARun(t *testing.T) {
+	recorded(t, 3, func(t *testing.T, c *clienttest.Cluster, complaint func(string, ...string) string) {
+		runPrices(t, c, store.AP, 5*time.Second, client.Bounded(time.Hour))
+		wantComplaint(t, "a short run", complaint("bounded:1h"), "for at least 1h0m4.5s")
+	})
+}
+
 func TestSlowFaultsDelayAWriteUntilHeal(t *testing.T) {
 	clienttest.Bubble(t, func(t *testing.T) {
 		const delay = 300 * time.Millisecond

@@ -67,6 +67,9 @@ type Config struct {
 	Logger *slog.Logger
 	// Record records the calls of all clients of Client, At, Config and RunWithFaults, for Check.
 	Record bool
+	// Bound is the staleness bound that the test will check after RunWithFaults, whose partitions then outlast it.
+	// It is needed only if no recorded read asks for that bound.
+	Bound time.Duration
 }
 
 // Cluster is the cluster of a test.
@@ -77,6 +80,7 @@ type Cluster struct {
 	cuts   []link.Rule
 	slow   []link.Rule
 	seed   uint64
+	bound  time.Duration // Config.Bound
 	random *rand.Rand
 	log    *recording.Log // nil without Config.Record
 }
@@ -98,7 +102,7 @@ func Start(t TB, cfg Config) *Cluster {
 	if err != nil {
 		t.Fatalf("clienttest: %v", err)
 	}
-	c := &Cluster{t: t, nodes: nodes, seed: cfg.Seed, random: rand.New(rand.NewPCG(cfg.Seed, 0))}
+	c := &Cluster{t: t, nodes: nodes, seed: cfg.Seed, bound: cfg.Bound, random: rand.New(rand.NewPCG(cfg.Seed, 0))}
 	if cfg.Record {
 		c.log = recording.New()
 	}

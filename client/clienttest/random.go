@@ -16,6 +16,9 @@ const (
 	stepPause  = 100 * time.Millisecond // between two steps of a client
 	faultPause = 500 * time.Millisecond // before each fault
 	leastFault = 2 * time.Second        // a fault lasts up to twice as long
+	// pastBound is how much longer than a staleness bound a partition lasts. It leaves time for an election, or for a
+	// call that times out.
+	pastBound = 4 * time.Second
 )
 
 // RunWithFaults runs an application for about d during random faults. It opens a client at each node, as At does, and
@@ -26,6 +29,9 @@ const (
 // links that are slow or narrow, stall at large packets, or lose their connections in a firewall. Config.Seed
 // determines them, but not the order of goroutines. All nodes must be running, and d must be at least a second. When
 // RunWithFaults returns, all steps have returned and all faults are healed.
+//
+// Only a fault that outlasts a staleness bound can test it. So partitions last 4 s longer than Config.Bound and than
+// the bounds of all recorded reads, as far as d allows.
 func (c *Cluster) RunWithFaults(d time.Duration, step func(node string, app *client.Client)) {
 	c.t.Helper()
 	c.RunWithFaultsContext(d, func(_ context.Context, node string, app *client.Client) { step(node, app) })
@@ -54,13 +60,13 @@ func (c *Cluster) RunWithFaultsContext(d time.Duration, step func(ctx context.Co
 	for left := d; left > faultPause; {
 		time.Sleep(faultPause)
 		length := min(leastFault+time.Duration(c.random.Int64N(int64(leastFault))), left-faultPause)
-		c.randomFault(length, left == d)
-		left -= faultPause + length
+		left -= faultPause + c.randomFault(length, left-faultPause, left == d)
 	}
 }
 
-// randomFault injects a fault, and removes it after its length.
-func (c *Cluster) randomFault(length time.Duration, first bool) {
+// randomFault injects a fault, and removes it after its length. It extends a partition up to limit, to outlast a
+// staleness bound. It returns how long the fault has lasted.
+func (c *Cluster) randomFault(length, limit time.Duration, first bool) time.Duration {
 	c.t.Helper()
 	nodes := c.Nodes()
 	c.random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
@@ -76,7 +82,8 @@ func (c *Cluster) randomFault(length time.Duration, first bool) {
 		faults = []string{faultPartition}
 	}
 	pair, rate := nodes[0]+"<->"+nodes[len(nodes)-1], 1000*(32+c.random.Int64N(218))
-	switch fault := faults[c.random.IntN(len(faults))]; fault {
+	fault := faults[c.random.IntN(len(faults))]
+	switch fault {
 	case faultPartition:
 		minority := 1 + c.random.IntN(len(nodes)/2)
 		c.Cut(strings.Join(nodes[:minority], ",") + "|" + strings.Join(nodes[minority:], ","))
@@ -97,5 +104,11 @@ func (c *Cluster) randomFault(length time.Duration, first bool) {
 		c.degrade(fault, "*", "", link.Rule{Forgotten: time.Now()})
 	}
 	time.Sleep(length)
+	if bound := max(c.bound, c.log.Bound()); bound > 0 && fault == faultPartition {
+		extended := min(bound, limit-pastBound) + pastBound
+		time.Sleep(extended - length)
+		length = extended
+	}
 	c.Heal()
+	return length
 }

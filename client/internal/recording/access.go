@@ -26,6 +26,7 @@ type Read struct {
 	Revision uint64 // cp: of the group, or 0 if it is unknown
 	Context  string
 	Proof    store.Proof
+	Rejected bool // the read has failed, and only Keys is set
 }
 
 // Write is a command.
@@ -58,6 +59,7 @@ func onlyKey(key string) scan.Range { return scan.Range{From: key, To: key + "\x
 func (c *Call) Read(q store.Query, page store.Page) {
 	l := c.log
 	l.update(func(Moment) {
+		l.contents.Bound = max(l.contents.Bound, q.Bound)
 		r := l.scans[q.Page]
 		switch {
 		case q.Count || q.Leases:
@@ -81,6 +83,21 @@ func (c *Call) Read(q store.Query, page store.Page) {
 		if page.Next != "" {
 			l.scans[page.Next] = r
 		}
+	})
+}
+
+// Reject records a read that has failed, if it has a staleness bound. A replica keeps a bound by rejecting reads.
+func (c *Call) Reject(q store.Query) {
+	if q.Bound == 0 {
+		return
+	}
+	c.log.update(func(Moment) {
+		r := &Read{Keys: onlyKey(q.Key), Rejected: true}
+		if q.Scan() {
+			r.Keys = scan.RangeOf(q)
+		}
+		c.Reads = append(c.Reads, r)
+		c.log.contents.Bound = max(c.log.contents.Bound, q.Bound)
 	})
 }
 

@@ -32,6 +32,7 @@ type Contents struct {
 	Faults    []Fault
 	Untracked []Untracked
 	Skipped   map[string]string // by keyspace, a call whose result was not recorded
+	Bound     time.Duration     // the longest staleness bound that a read has asked for
 }
 
 // Moment is a point in the order of all events. The zero Moment has not come yet.
@@ -96,6 +97,12 @@ func (l *Log) Inspect(f func(*Contents) error) error {
 		return TooLarge()
 	}
 	return f(&l.contents)
+}
+
+// Bound returns Contents.Bound, or 0 if the log is nil or full.
+func (l *Log) Bound() (bound time.Duration) {
+	l.update(func(Moment) { bound = l.contents.Bound })
+	return bound
 }
 
 // TooLarge returns the error for a record that exceeds MaxSize.

@@ -131,6 +131,14 @@ func (r *register) addRead(c *recording.Call, read *recording.Read) {
 	r.keyspace.result.size++
 }
 
+// addRejection adds a get that has failed.
+func (r *register) addRejection(c *recording.Call) {
+	op := r.op(history.Get, c, store.Proof{}, 0)
+	op.Outcome = store.Failed
+	r.reads = append(r.reads, op)
+	r.keyspace.result.size++
+}
+
 // op returns a successful operation on the register.
 func (r *register) op(kind history.Kind, c *recording.Call, proof store.Proof, revision uint64) history.Op {
 	k := r.keyspace

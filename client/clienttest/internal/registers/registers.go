@@ -191,6 +191,10 @@ func (k *keyspace) addReads(c *recording.Call) {
 			}
 			switch key := k.keys[name]; {
 			case read.Proof.Group.Keyspace != 0 && k.Shard(name) != read.Proof.Group.Shard:
+			case read.Rejected:
+				for _, r := range key.registers {
+					r.addRejection(c)
+				}
 			case key.untracked != nil && key.untracked.From <= c.End.Time:
 				k.gap("%s/%.60q was read after %s", k.Name, name, key.untracked.Cause)
 			default:
