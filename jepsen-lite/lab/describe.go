@@ -176,6 +176,8 @@ func describeProbe(function string, args values, output any) string {
 		return describeReplicas(args.text("key"), answer)
 	case "inside":
 		return "Inside " + args.text("key") + ": " + inside.Summary(inside.FromAnswer(output)) + "."
+	case "votes":
+		return describeElection(answer)
 	case "status":
 		if answer["code"] != nil {
 			return nodeWords(args.text("node")) + " does not answer."

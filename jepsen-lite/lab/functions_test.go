@@ -21,6 +21,7 @@ method:
   - {type: probe, name: ready, provider: {type: kv, func: ready}, tolerance: true}
   - {type: probe, name: transfer-leader, provider: {type: kv, func: transfer-leader, arguments: {keyspace: reg, to: n1}}, tolerance: n1}
   - {type: probe, name: leader, provider: {type: kv, func: leader, arguments: {keyspace: reg}}, tolerance: n1}
+  - {type: probe, name: votes, provider: {type: kv, func: votes, arguments: {key: reg/a, at-least: 2}}, tolerance: {leader: n1}}
   - {type: probe, name: put, provider: {type: kv, func: put, arguments: {key: "${key}", value: one, create: true}}, tolerance: {outcome: ok, revision: [1, 100], replaced: 0}}
   - {type: probe, name: put again, provider: {type: kv, func: put, arguments: {key: "${key}", value: two, create: true}}, tolerance: {outcome: fail, code: Conflict}}
   - {type: probe, name: cas, provider: {type: kv, func: cas, arguments: {key: reg/a, expect: one, value: three}}, tolerance: {outcome: ok}}

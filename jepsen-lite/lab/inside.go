@@ -6,6 +6,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/inside"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/shard"
 )
 
 // lookInside returns the state of each replica of a key, by node.
@@ -16,9 +17,14 @@ func lookInside(ctx context.Context, c *call) (any, error) {
 		return nil, err
 	}
 	out := map[string]inside.Replica{}
-	request := &kvpb.InspectRequest{KeyspaceId: k.ID, Key: key}
-	for _, r := range clusterstate.Inspect(ctx, c.world.cluster, k.Members(k.Shard(key)), statusTimeout, request, &c.world.actors) {
+	for _, r := range c.world.inspect(ctx, k, key) {
 		out[r.Node] = r
 	}
 	return out, nil
+}
+
+// inspect returns the state of each replica of a key, sorted by node.
+func (w *world) inspect(ctx context.Context, k shard.Keyspace, key string) []inside.Replica {
+	request := &kvpb.InspectRequest{KeyspaceId: k.ID, Key: key}
+	return clusterstate.Inspect(ctx, w.cluster, k.Members(k.Shard(key)), statusTimeout, request, &w.actors)
 }

@@ -2,6 +2,7 @@ package lab_test
 
 import (
 	"context"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -43,6 +44,21 @@ func TestLessonsAreGroupedInOrder(t *testing.T) {
 	}
 	if got := lab.Group("nosuch"); got != "" {
 		t.Errorf("an unknown lesson is in the group %q", got)
+	}
+}
+
+func TestEveryFileIsALessonOfItsGroup(t *testing.T) {
+	var listed []string
+	for _, name := range lab.Lessons() {
+		file, _, err := lab.Lesson(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		listed = append(listed, filepath.Join("lessons", file))
+	}
+	slices.Sort(listed)
+	if all, err := filepath.Glob("lessons/*.yaml"); err != nil || !slices.Equal(listed, all) {
+		t.Errorf("the groups have %q, and the files are %q: %v", listed, all, err)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 )
 
-// Inspect returns the replica's role and term and the last entries of its log, for display. It asks no other
+// Inspect returns the replica's role, term and vote, and the last entries of its log, for display. It asks no other
 // node and does not wait. It returns Unavailable unless the replica runs.
 func (r *Replica) Inspect() (inside.Replica, error) {
 	if err := r.machine.Enter(); err != nil {
@@ -26,7 +26,10 @@ func (r *Replica) Inspect() (inside.Replica, error) {
 	if err != nil {
 		return inside.Replica{}, r.opError(err, "inspect")
 	}
-	out := inside.Replica{Node: r.cfg.Node, Mode: store.CP.String(), Role: s.Role, PreVote: r.group.AwaitsPreVotes(s), Term: s.Term, Commit: commit}
+	out := inside.Replica{
+		Node: r.cfg.Node, Mode: store.CP.String(), Role: s.Role, PreVote: r.group.AwaitsPreVotes(s),
+		Term: s.Term, VotedFor: r.group.VotedFor(s.Term), Commit: commit,
+	}
 	for _, e := range tail {
 		shown := describeEntry(e)
 		shown.Index, shown.Term, shown.Committed = e.Index, e.Term, e.Index <= commit

@@ -7,7 +7,7 @@ export interface Entry { index: number; term: number; committed: boolean; op: st
 export interface Sibling { dot: string; value: string }
 export interface Replica {
   node: string; problem?: string; mode?: "cp" | "ap";
-  role?: string; pre_vote?: boolean; term?: number; commit?: number; log?: Entry[];
+  role?: string; pre_vote?: boolean; term?: number; voted_for?: string; commit?: number; log?: Entry[];
   actor?: string; vector?: Record<string, number>; closed?: boolean; siblings?: Sibling[]; more_siblings?: number;
 }
 
@@ -38,6 +38,7 @@ function row({ notes }: Inside, r: Replica, width: number, details: string[], ce
 }
 
 const roleOf = (r: Replica) => (r.pre_vote ? "pre-candidate" : r.role);
+const voteOf = (r: Replica) => (r.voted_for ? `, voted\u00a0${r.voted_for}` : "");
 
 function value(text: string, palette: Palette): HTMLElement {
   const chip = palette.chip(text);
@@ -55,7 +56,7 @@ function drawLogs(inside: Inside, palette: Palette): HTMLElement[] {
     const cells = last < indexes[0]
       ? [h("td", { colspan: indexes.length, class: "absent" }, `this log ends at entry ${last}`)]
       : indexes.map((index) => drawEntry(r.log?.find((e) => e.index === index), inside.key, palette));
-    return row(inside, r, indexes.length, r.role ? [`${r.role === "leader" ? "★\u00a0" : ""}${roleOf(r)}`, `term ${r.term ?? 0}`] : [], cells);
+    return row(inside, r, indexes.length, r.role ? [`${r.role === "leader" ? "★\u00a0" : ""}${roleOf(r)}`, `term ${r.term ?? 0}${voteOf(r)}`] : [], cells);
   });
   return [
     h("table", { class: "logs", "aria-label": `The last entries of the Raft logs of ${inside.key}` }, h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "log entry"), ...heads)), h("tbody", {}, ...rows)),
@@ -124,6 +125,7 @@ export function describeChange(before: Replica, after: Replica): string[] {
   const added = now.filter((e) => e.index >= (old[0]?.index ?? 0)).filter(missingFrom(old));
   return [
     ...(roleOf(before) !== roleOf(after) || before.term !== after.term ? [`${node} is ${roleOf(after)} in term ${after.term}${after.pre_vote ? ": it asks for pre-votes" : ""}.`] : []),
+    ...(after.voted_for && (before.voted_for !== after.voted_for || before.term !== after.term) ? [`${node} votes for ${after.voted_for === node ? "itself" : after.voted_for}.`] : []),
     ...(removed.length > 0 ? [`${node} removes ${nameEntries(removed)}.`] : []),
     ...(added.length > 0 ? [`${node} appends ${nameEntries(added)}.`] : []),
     ...((after.commit ?? 0) > (before.commit ?? 0) ? [`${node} learns that the log is committed up to entry ${after.commit}.`] : []),

@@ -27,11 +27,12 @@ type Replica struct {
 	Mode    string `json:"mode,omitempty"`    // cp or ap
 
 	// On cp.
-	Role    string  `json:"role,omitempty"`
-	PreVote bool    `json:"pre_vote,omitempty"` // the candidate asks for pre-votes, and has not begun a term of its own
-	Term    uint64  `json:"term,omitempty"`
-	Commit  uint64  `json:"commit,omitempty"` // the last entry that the replica knows to be committed
-	Log     []Entry `json:"log,omitempty"`    // the last entries, oldest first
+	Role     string  `json:"role,omitempty"`
+	PreVote  bool    `json:"pre_vote,omitempty"` // the candidate asks for pre-votes, and has not begun a term of its own
+	Term     uint64  `json:"term,omitempty"`
+	VotedFor string  `json:"voted_for,omitempty"` // the candidate that has the replica's vote in Term
+	Commit   uint64  `json:"commit,omitempty"`    // the last entry that the replica knows to be committed
+	Log      []Entry `json:"log,omitempty"`       // the last entries, oldest first
 
 	// On ap. Actors have the names that Actors gives them.
 	Actor        string            `json:"actor,omitempty"`         // that numbers the writes which this replica accepts

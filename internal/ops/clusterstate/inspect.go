@@ -47,7 +47,10 @@ func problemOf(err error) string {
 
 // Inspected converts the response of a node. actors learns the node's actor, and names all actors.
 func Inspected(node string, r *kvpb.InspectResponse, actors *inside.Actors) inside.Replica {
-	out := inside.Replica{Node: node, Mode: r.GetMode(), Role: r.GetRole(), PreVote: r.GetPreVote(), Term: r.GetTerm(), Commit: r.GetCommit(), MoreSiblings: int(r.GetMoreSiblings())}
+	out := inside.Replica{
+		Node: node, Mode: r.GetMode(), Role: r.GetRole(), PreVote: r.GetPreVote(),
+		Term: r.GetTerm(), VotedFor: r.GetVotedFor(), Commit: r.GetCommit(), MoreSiblings: int(r.GetMoreSiblings()),
+	}
 	for _, e := range r.GetLog() {
 		out.Log = append(out.Log, inside.Entry{
 			Index: e.GetIndex(), Term: e.GetTerm(), Committed: e.GetIndex() <= out.Commit,

@@ -7226,11 +7226,12 @@ type InspectResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Mode  string                 `protobuf:"bytes,1,opt,name=mode,proto3" json:"mode,omitempty"` // empty if the node holds no replica of the group
 	// On cp.
-	Role    string            `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
-	Term    uint64            `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
-	Commit  uint64            `protobuf:"varint,4,opt,name=commit,proto3" json:"commit,omitempty"`                   // the last entry that this replica knows to be committed
-	Log     []*InspectedEntry `protobuf:"bytes,5,rep,name=log,proto3" json:"log,omitempty"`                          // the last entries, oldest first
-	PreVote bool              `protobuf:"varint,11,opt,name=pre_vote,json=preVote,proto3" json:"pre_vote,omitempty"` // the candidate asks for pre-votes, and has not begun a term of its own
+	Role     string            `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
+	Term     uint64            `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	Commit   uint64            `protobuf:"varint,4,opt,name=commit,proto3" json:"commit,omitempty"`                     // the last entry that this replica knows to be committed
+	Log      []*InspectedEntry `protobuf:"bytes,5,rep,name=log,proto3" json:"log,omitempty"`                            // the last entries, oldest first
+	PreVote  bool              `protobuf:"varint,11,opt,name=pre_vote,json=preVote,proto3" json:"pre_vote,omitempty"`   // the candidate asks for pre-votes, and has not begun a term of its own
+	VotedFor string            `protobuf:"bytes,12,opt,name=voted_for,json=votedFor,proto3" json:"voted_for,omitempty"` // the candidate that has the vote of this replica in its term, if any
 	// On ap.
 	Actor         string              `protobuf:"bytes,6,opt,name=actor,proto3" json:"actor,omitempty"`   // as in ReplicaStatus
 	Vector        string              `protobuf:"bytes,7,opt,name=vector,proto3" json:"vector,omitempty"` // as in ReplicaStatus
@@ -7311,6 +7312,13 @@ func (x *InspectResponse) GetPreVote() bool {
 		return x.PreVote
 	}
 	return false
+}
+
+func (x *InspectResponse) GetVotedFor() string {
+	if x != nil {
+		return x.VotedFor
+	}
+	return ""
 }
 
 func (x *InspectResponse) GetActor() string {
@@ -11186,14 +11194,15 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x0eInspectRequest\x12\x1f\n" +
 	"\vkeyspace_id\x18\x01 \x01(\x04R\n" +
 	"keyspaceId\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key\"\xd5\x02\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\"\xf2\x02\n" +
 	"\x0fInspectResponse\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x16\n" +
 	"\x06commit\x18\x04 \x01(\x04R\x06commit\x12.\n" +
 	"\x03log\x18\x05 \x03(\v2\x1c.dialkv.kv.v1.InspectedEntryR\x03log\x12\x19\n" +
-	"\bpre_vote\x18\v \x01(\bR\apreVote\x12\x14\n" +
+	"\bpre_vote\x18\v \x01(\bR\apreVote\x12\x1b\n" +
+	"\tvoted_for\x18\f \x01(\tR\bvotedFor\x12\x14\n" +
 	"\x05actor\x18\x06 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06vector\x18\a \x01(\tR\x06vector\x12:\n" +
 	"\bsiblings\x18\b \x03(\v2\x1e.dialkv.kv.v1.InspectedSiblingR\bsiblings\x12#\n" +

@@ -8,7 +8,7 @@ import (
 )
 
 // undrawn has the functions whose results neither the picture nor the diagram shows.
-var undrawn = []string{"crowd", "load", "status", "scan", "lock", "unlock", "elapsed", "restart", "pause", "resume", "slow-disk", "fail-disk", "skew"}
+var undrawn = []string{"crowd", "load", "status", "votes", "scan", "lock", "unlock", "elapsed", "restart", "pause", "resume", "slow-disk", "fail-disk", "skew"}
 
 // notesOf returns the lines that students see about a step. It returns none for a step that held and
 // that is drawn or only checks the lesson itself.

@@ -1,8 +1,8 @@
 version: 1.0.0
-title: Before, after or concurrent?
+title: "Vector clocks: before, after or concurrent?"
 description: >-
   Two people change one shopping cart. A replica must decide whether a write replaces another, or whether both
-  stay. It uses version vectors, and no clock.
+  stay. It uses version vectors, often called vector clocks, and not the time of day.
 tags: [ap, causal, siblings, version-vector, clock, partition]
 remember: >-
   A write is after another if its writer had seen it. If neither had seen the other, they are concurrent,

@@ -168,6 +168,7 @@ func Open(cfg Config) (g *Group, err error) {
 	if err := g.log.recover(); err != nil {
 		return nil, errors.Join(openError(cfg.Group, err), g.Close())
 	}
+	g.log.loadVote()
 	cut, _ := cfg.Machine.Applied()                // if the log is empty, all applied entries have left it
 	if first, _ := g.log.FirstIndex(); first > 0 { // recover has read it without an error
 		cut = first - 1

@@ -33,6 +33,15 @@ func (g *Group) AwaitsPreVotes(s store.Status) bool {
 	return s.Role == "candidate" && g.inst.candidateIn.Load() == s.Term && g.inst.transferIn.Load() != s.Term
 }
 
+// VotedFor returns the candidate that has this member's vote in a term. It returns "" if the member's latest vote is
+// in another term.
+func (g *Group) VotedFor(term uint64) string {
+	if v := g.log.vote.Load(); v != nil && v.term == term {
+		return v.candidate
+	}
+	return ""
+}
+
 // LeaderChanged returns a channel that is closed at the next change of the leader or of this
 // replica's role. Call it before Status.
 func (g *Group) LeaderChanged() <-chan struct{} { return g.inst.changed.Next() }

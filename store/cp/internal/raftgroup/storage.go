@@ -55,6 +55,7 @@ type storage struct {
 	grown       wake.Broadcast           // entries were stored
 	transfers   atomic.Int32             // of leadership, in progress: see Grown
 	placeholder atomic.Pointer[raft.Log] // begins entries that are not stored: see inbox.rewind
+	vote        atomic.Pointer[vote]     // for Group.VotedFor, which must not wait for the disk
 }
 
 // StoreLogs stores entries. They are on disk when it returns, unless this replica leads.
@@ -198,7 +199,27 @@ func (s *storage) reportCut(index uint64) {
 
 func (s *storage) Set(key, val []byte) error {
 	defer s.dog.watch("a write of the vote")()
-	return s.checked(s.Log.Set(key, val))
+	if err := s.checked(s.Log.Set(key, val)); err != nil {
+		return err
+	}
+	s.loadVote() // Raft calls Set only for the candidate, after it has stored the term of the vote
+	s.reportChange()
+	return nil
+}
+
+// vote is the latest vote of a member.
+type vote struct {
+	term      uint64
+	candidate string
+}
+
+// loadVote copies the stored vote to s.vote. A member that has never voted has none.
+func (s *storage) loadVote() {
+	term, termErr := s.GetUint64([]byte("LastVoteTerm"))
+	candidate, err := s.Get([]byte("LastVoteCand"))
+	if termErr == nil && err == nil {
+		s.vote.Store(&vote{term, string(candidate)})
+	}
 }
 
 // SetUint64 writes the term, or the term of the vote. Raft panics if it cannot write a new term, so

@@ -28,7 +28,7 @@ func (c CP) inspect(id store.GroupID, _ string) (*kvpb.InspectResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &kvpb.InspectResponse{Group: id.String(), Mode: r.Mode, Role: r.Role, PreVote: r.PreVote, Term: r.Term, Commit: r.Commit}
+	out := &kvpb.InspectResponse{Group: id.String(), Mode: r.Mode, Role: r.Role, PreVote: r.PreVote, Term: r.Term, VotedFor: r.VotedFor, Commit: r.Commit}
 	for _, e := range r.Log {
 		out.Log = append(out.Log, &kvpb.InspectedEntry{Index: e.Index, Term: e.Term, Op: e.Op, Key: e.Key, Value: e.Value, More: uint32(e.More)})
 	}
