@@ -124,6 +124,15 @@ func TestACallBelongsToOnePartition(t *testing.T) {
 	}
 }
 
+func TestBlockedLinksAddToAPartition(t *testing.T) {
+	h := withFaults(t, "cp", "a 21-22 put! x 1 node=n1"+everywhere,
+		linesOfFault("partition", "n1,n2|n3,n4,n5", 10, 30, ""), linesOfFault("partition", "n5 alone", 20, 31, ""))
+	const want = "minority n1,n2: 0 of 1, 0 waiting; minority n3,n4: 0 of 0, 0 waiting; minority n5: 0 of 0, 0 waiting"
+	if got := servedBy(figuresOf(h).Faults[1]); got != want {
+		t.Error(got)
+	}
+}
+
 func TestFewReplicasAreNoted(t *testing.T) {
 	for dumps, want := range map[string]bool{"\nn1 end\nn2 end\nn3 end": true, everywhere: false, "": false} {
 		h := withFaults(t, "cp", "a 21-22 put x 1 node=n5"+dumps, linesOfFault("partition", "n1,n2|n3,n4,n5", 10, 20, ""))

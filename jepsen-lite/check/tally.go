@@ -24,7 +24,7 @@ type placedFault struct {
 func placeFaults(h *history.History) []placedFault {
 	cluster := partition.ClusterOf(h)
 	faults := make([]placedFault, len(h.Faults))
-	var previous *history.Period // of a partition
+	var previous *placedFault // the last partition
 	for i, w := range h.Faults {
 		f, injected := &faults[i], history.Moment{Seq: w.Begin, T: w.Start}
 		f.Window, f.inForce = w, h.InForce(w)
@@ -33,11 +33,12 @@ func placeFaults(h *history.History) []placedFault {
 			f.inForce.Since = injected
 			continue
 		}
-		if previous != nil && previous.Until.Seq > w.Begin { // its sides no longer describe the network
-			previous.Until = injected
-			previous.Since.T = min(previous.Since.T, injected.T)
+		if previous != nil && previous.inForce.Until.Seq > w.Begin { // its sides no longer describe the network
+			previous.inForce.Until = injected
+			previous.inForce.Since.T = min(previous.inForce.Since.T, injected.T)
+			p = p.After(*previous.partition)
 		}
-		f.partition, previous = &p, &f.inForce
+		f.partition, previous = &p, f
 	}
 	return faults
 }

@@ -122,8 +122,8 @@ func (c *call) onLinks(ctx context.Context, name, what string, rule link.Rule) (
 	return c.setRules(ctx, name, spec+what, rules)
 }
 
-// heal removes all link rules, or those of the given links. In the history, link faults end when no
-// rule is left. heal then waits until every node has received the earlier writes, so that a read
+// heal removes all link rules, or those of the given links. In the history, a partition ends when its
+// links change, and other link faults when no rule is left. heal then waits until every node has received the earlier writes, so that a read
 // after it shows the result of the partition and not the speed of the machine.
 func heal(ctx context.Context, c *call) (any, error) {
 	var rules []link.Rule
@@ -136,19 +136,44 @@ func heal(ctx context.Context, c *call) (any, error) {
 	if err := c.world.cluster.SetFaults(ctx, rules); err != nil {
 		return nil, err
 	}
+	before := blockedLinks(c.currentRules())
 	c.world.mu.Lock()
 	c.world.rules = rules
 	c.world.mu.Unlock()
 	if len(rules) > 0 {
+		if left := blockedLinks(rules); left != before {
+			c.recordRemainingCuts(left)
+		}
 		return "links healed; other faults remain", nil
 	}
 	c.endFaults(func(f openFault) bool {
-		return slices.Contains([]string{nemesis.Partition, nemesis.OneWay, nemesis.Delay, nemesis.Bandwidth, "drop"}, f.name)
+		return slices.Contains([]string{nemesis.Partition, nemesis.OneWay, nemesis.Matrix, nemesis.Delay, nemesis.Bandwidth, "drop"}, f.name)
 	})
 	if why := c.world.awaitReplication(ctx); why != "" {
 		return "network healed; " + why, nil
 	}
 	return "network healed", nil
+}
+
+// blockedLinks returns the links that the rules block, as the detail of the fault matrix.
+func blockedLinks(rules []link.Rule) string {
+	var links []string
+	for _, r := range rules {
+		if r.Action == link.Hole {
+			links = append(links, r.From+"->"+r.To)
+		}
+	}
+	return strings.Join(links, "; ")
+}
+
+// recordRemainingCuts ends the open partitions in the history, and begins one of the links that are still blocked.
+func (c *call) recordRemainingCuts(links string) {
+	c.endFaults(func(f openFault) bool {
+		return f.name == nemesis.Partition || f.name == nemesis.OneWay || f.name == nemesis.Matrix
+	})
+	if links != "" {
+		_ = c.injectFault(nemesis.Matrix, links, func() error { return nil }) // the rules are in force already
+	}
 }
 
 // eachNode calls do for every node that the argument node names, and stops at the first error.

@@ -24,6 +24,22 @@ type Partition struct {
 	OneWay bool     // some link is blocked in only one direction
 	// Incomplete means that the cluster may have nodes that the history does not name.
 	Incomplete bool
+
+	blocked map[[2]string]bool // by the nodes from and to
+	adds    bool               // the detail lists links, and says nothing of the others
+}
+
+// After returns the partition that results if p begins while an earlier one is in force. A list of links adds
+// to it, and sides replace it.
+func (p Partition) After(earlier Partition) Partition {
+	if !p.adds {
+		return p
+	}
+	both := divide(slices.Concat(p.Nodes, earlier.Nodes), func(from, to string) bool {
+		return p.blocked[[2]string{from, to}] || earlier.blocked[[2]string{from, to}]
+	})
+	both.Incomplete = p.Incomplete && earlier.Incomplete
+	return both
 }
 
 // SideOf returns the index of the side with the node, or -1.
@@ -111,13 +127,14 @@ func divide(nodes []string, blocked func(from, to string) bool) Partition {
 	if len(nodes) > maxNodes || slices.ContainsFunc(nodes, notAName) {
 		return Partition{}
 	}
-	p := Partition{Nodes: nodes}
+	p := Partition{Nodes: nodes, blocked: map[[2]string]bool{}}
 	for _, node := range nodes {
 		var reaches []string
 		for _, other := range nodes {
 			if node == other || (!blocked(node, other) && !blocked(other, node)) {
 				reaches = append(reaches, other)
 			}
+			p.blocked[[2]string{node, other}] = blocked(node, other)
 			p.OneWay = p.OneWay || blocked(node, other) != blocked(other, node)
 		}
 		i := slices.IndexFunc(p.Sides, func(s Side) bool { return slices.Equal(s.Reaches, reaches) })
@@ -193,7 +210,7 @@ func (c *Cluster) links(w history.Window, detail string) Partition {
 	p := divide(nodes, func(from, to string) bool {
 		return slices.ContainsFunc(arrows, func(a arrow) bool { return has(a.from, from) && has(a.to, to) })
 	})
-	p.Incomplete = len(c.dumped) == 0
+	p.Incomplete, p.adds = len(c.dumped) == 0, true
 	return p
 }
 
