@@ -100,7 +100,7 @@ func TestDoctorDoesNotAdviseToRemoveTheLastCopy(t *testing.T) {
 		kvctl(t, c, 0, "node", "kill", "n1", "n3")
 		kvctl(t, c, 4, "node", "restart", "n2", "--timeout", "5s")
 		said := kvctl(t, c, 7, "doctor")
-		if strings.Contains(said, "--dead") || !strings.Contains(said, "bring back n1 first, and keep the directory of n3: "+
+		if strings.Contains(said, "--dead") || !strings.Contains(said, "keep the directory of n3: "+
 			"it may have the last copy of acknowledged writes of the catalog, orders group 2/0 and orders group 2/1") {
 			t.Error(said)
 		}

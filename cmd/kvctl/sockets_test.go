@@ -152,5 +152,16 @@ func TestDoctorNamesAnAddressThatOthersCannotReach(t *testing.T) {
 
 	n3.stop()
 	openNode(t, nodes[2].cfg)
-	awaitKvctl(t, seeds, "doctor", "nothing is wrong")
+	awaitKvctl(t, seeds, "doctor", "no fault found")
+}
+
+func TestDoctorSaysThatAConnectionIsRefused(t *testing.T) {
+	linktest.Large(t)
+	t.Parallel()
+	nodes, seeds := onSockets(t)
+	nodes[2].stop()
+	_, said := awaitKvctl(t, seeds, "doctor", "the connection to "+nodes[2].Addr()+" is refused")
+	if strings.Contains(said, "machine is up") || !strings.Contains(said, "of n1 and n2 (no --admin address)") {
+		t.Error(said)
+	}
 }

@@ -17,7 +17,6 @@ type Redundancy struct {
 	checked bool
 	ap      bool     // the node is a member of an ap group
 	atRisk  []string // groups of which it may have the last copy of acknowledged writes
-	missing []string // the other members of these groups that do not answer
 }
 
 // RedundancyOf checks each group of a node, including that of the catalog. t is the catalog, and statuses are those
@@ -30,19 +29,16 @@ func RedundancyOf(node string, t shard.Topology, statuses map[string]*kvpb.Statu
 			return
 		}
 		others := make(map[string]*kvpb.ReplicaStatus)
-		var silent []string
 		for _, member := range members {
 			replicas := statuses[member].GetReplicas()
-			switch i := slices.IndexFunc(replicas, func(r *kvpb.ReplicaStatus) bool { return r.GetGroup() == id.String() }); {
-			case member == node:
-			case i >= 0:
+			i := slices.IndexFunc(replicas, func(r *kvpb.ReplicaStatus) bool { return r.GetGroup() == id.String() })
+			if member != node && i >= 0 {
 				others[member] = replicas[i]
-			case statuses[member] == nil:
-				silent = append(silent, member)
 			}
 		}
-		if r.ap = r.ap || mode == store.AP; !holdAll(mode, others) {
-			r.atRisk, r.missing = append(r.atRisk, name), append(r.missing, silent...)
+		r.ap = r.ap || mode == store.AP
+		if !holdAll(mode, others) {
+			r.atRisk = append(r.atRisk, name)
 		}
 	}
 	var nodes []string
@@ -52,12 +48,13 @@ func RedundancyOf(node string, t shard.Topology, statuses map[string]*kvpb.Statu
 	check("the catalog", store.CatalogGroup, store.CP, nodes)
 	for _, k := range t.Keyspaces {
 		for s := range uint32(len(k.Placement)) {
-			id := store.GroupID{Keyspace: k.ID, Shard: s}
-			check(fmt.Sprintf("%s group %v", k.Name, id), id, k.Mode, k.Members(s))
+			id, name := store.GroupID{Keyspace: k.ID, Shard: s}, k.Name
+			if len(k.Placement) > 1 {
+				name = fmt.Sprintf("%s group %v", k.Name, id)
+			}
+			check(name, id, k.Mode, k.Members(s))
 		}
 	}
-	slices.Sort(r.missing)
-	r.missing = slices.Compact(r.missing)
 	return r
 }
 
@@ -104,11 +101,7 @@ func (r Redundancy) Advice(node string, remove advice.Advice) advice.Advice {
 	if len(groups) > maxAtRisk {
 		groups = append(slices.Clone(groups[:maxAtRisk-1]), fmt.Sprintf("%d more groups", len(groups)-maxAtRisk+1))
 	}
-	keep := advice.Format("keep the directory of %s: it may have the last copy of acknowledged writes of %s", node, format.List(groups))
-	if len(r.missing) > 0 {
-		return advice.Format("%v first, and %v", advice.BringBack(r.missing...), keep)
-	}
-	return keep
+	return advice.Format("keep the directory of %s: it may have the last copy of acknowledged writes of %s", node, format.List(groups))
 }
 
 // AdviceIfGone is the Advice for a node that does not answer, and may come back.

@@ -23,19 +23,22 @@ func TestAdviceRemovesANodeOnlyIfOthersHaveItsData(t *testing.T) {
 		"a majority": {func(*shard.Topology, statuses) {}, "REMOVE (the others have its data, but ap writes that only n3 has acknowledged may be lost)"},
 		"only cp":    {func(t *shard.Topology, _ statuses) { t.Keyspaces = t.Keyspaces[:1] }, "REMOVE (the others have its data)"},
 		"another node is down": {
-			func(_ *shard.Topology, s statuses) { delete(s, "n1") }, "bring back n1 first, and " + last + "the catalog and orders group 2/0",
+			func(_ *shard.Topology, s statuses) { delete(s, "n1") }, last + "the catalog and orders",
 		},
-		"a member without a vote": {func(_ *shard.Topology, s statuses) { orders(s, "n2").NonVoters = all[:1] }, last + "orders group 2/0"},
+		"a member without a vote": {func(_ *shard.Topology, s statuses) { orders(s, "n2").NonVoters = all[:1] }, last + "orders"},
 		"a leader without a majority of answers": {func(_ *shard.Topology, s statuses) {
 			orders(s, "n2").Role, orders(s, "n2").NonVoters = "leader", all[:1]
 		}, "REMOVE"},
 		"the node itself leads": {func(_ *shard.Topology, s statuses) {
 			s["n3"], s["n1"].Replicas = &kvpb.StatusResponse{Replicas: []*kvpb.ReplicaStatus{{Group: "2/0", Role: "leader"}}}, s["n1"].Replicas[:1]
-		}, last + "orders group 2/0"},
+		}, last + "orders"},
 		"ap replicas that are not ready": {func(_ *shard.Topology, s statuses) {
 			s["n1"].Replicas[2].Ready, s["n2"].Replicas[2].Ready = false, false
-		}, last + "carts group 3/0"},
-		"the only replica": {func(t *shard.Topology, _ statuses) { t.Keyspaces[1].Placement[0] = all[2:] }, last + "carts group 3/0"},
+		}, last + "carts"},
+		"one of several groups": {func(t *shard.Topology, _ statuses) {
+			t.Keyspaces[1].Groups, t.Keyspaces[1].Placement = 2, [][]string{all, all[2:]}
+		}, last + "carts group 3/1"},
+		"the only replica": {func(t *shard.Topology, _ statuses) { t.Keyspaces[1].Placement[0] = all[2:] }, last + "carts"},
 	} {
 		topology := shard.Topology{Nodes: []shard.Node{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}}, Keyspaces: []shard.Keyspace{
 			{ID: 2, Name: "orders", Mode: store.CP, Groups: 1, Placement: [][]string{all}},

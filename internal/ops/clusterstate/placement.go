@@ -69,7 +69,7 @@ func (s *State) place(t shard.Topology) {
 			}
 			k := s.keyspaceOf(placed.ID, placed.Name, placed.Mode.String())
 			g := k.groupOf(number)
-			k.Replicas, g.Placed = placed.Replicas, placed.Target(number)
+			k.Replicas, k.shards, g.Placed = placed.Replicas, placed.Groups, placed.Target(number)
 			if lost {
 				g.Lost, g.Recovering, g.Members = true, placed.Move(number).Recovering, placed.Members(number)
 			}

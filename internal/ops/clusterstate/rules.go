@@ -1,6 +1,9 @@
 package clusterstate
 
 import (
+	"fmt"
+	"time"
+
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/linkrules"
@@ -11,6 +14,36 @@ import (
 // release does not know is left out, and the error names it.
 func Rules(f *kvpb.FaultsResponse) (rules []link.Rule, unknown error) {
 	return linkrules.Decode(f.GetRules())
+}
+
+// Injected are the network faults and clock skews that are in force in a cluster.
+type Injected struct {
+	Rules  []link.Rule
+	Skewed []string // the nodes whose clocks are set wrong
+	// Sentences describe each fault once. There are none if nothing is injected.
+	Sentences []string
+}
+
+// Injected combines the faults that the nodes report. faults are in the order of s.Nodes, and may be nil.
+func (s State) Injected(faults []*kvpb.FaultsResponse) (in Injected) {
+	var names, newer, skews []string
+	for i, n := range s.Nodes {
+		names = append(names, n.ID)
+		rules, unknown := Rules(faults[i])
+		in.Rules = link.With(in.Rules, rules...)
+		if unknown != nil {
+			newer = append(newer, n.ID)
+		}
+		if skew := time.Duration(faults[i].GetSkewNs()); skew != 0 {
+			in.Skewed = append(in.Skewed, n.ID)
+			skews = append(skews, fmt.Sprintf("The clock of %s is off by %v.", n.ID, skew))
+		}
+	}
+	in.Sentences = append(link.Sentences(in.Rules, names), skews...)
+	if len(newer) > 0 {
+		in.Sentences = append(in.Sentences, "The links of "+format.List(newer)+" have rules of a later release.")
+	}
+	return in
 }
 
 // LinkRule is a link rule as kvctl prints it with -o json.

@@ -53,6 +53,9 @@ const (
 // DiskFull is the reason of a node that is down because it could not write.
 const DiskFull = "its disk is full"
 
+// LittleDisk is the free share of a disk below which kvctl warns.
+const LittleDisk = 0.10
+
 // Node is one node. A caller that knows the node's process may set a more precise State.
 type Node struct {
 	ID      string `json:"id"`
@@ -74,6 +77,9 @@ type Node struct {
 	// Stranger says which other node has its address. It is empty if none has.
 	Stranger string `json:"stranger,omitempty"`
 
+	// PortClosed is set if the connection to its address was refused, so its machine responds.
+	PortClosed bool `json:"-"`
+
 	// Refusal is the error with which its process has ended, if another start would end in the same way.
 	Refusal string `json:"refusal,omitempty"`
 	// Redundancy says whether the other nodes have its data. See AddPlacement.
@@ -82,6 +88,9 @@ type Node struct {
 	Reasons []string             `json:"-"` // why it is not ready, or warnings of a ready node
 	Status  *kvpb.StatusResponse `json:"-"` // nil if it did not answer
 }
+
+// KnowsGroups reports whether the node has listed its groups. It has not if it answered only over HTTP.
+func (n Node) KnowsGroups() bool { return n.Status.GetVersion() != "" }
 
 // Keyspace is a keyspace of which at least one node that answers has a replica, or which has a lost group.
 type Keyspace struct {
@@ -94,6 +103,7 @@ type Keyspace struct {
 	Quota    uint64 `json:"-"` // in bytes, as the node with the newest catalog knows it; 0 if there is none
 
 	catalog uint64 // the revision that Quota is from
+	shards  uint32 // the number of its groups, including those that no node reports; 0 without AddPlacement
 }
 
 // Group is one group of a keyspace.
@@ -277,6 +287,33 @@ func (s State) Keyspace(name string) (found Keyspace, ok bool) {
 	}
 	return found, ok
 }
+
+// KnowsKeyspaces reports whether a node that answers has the catalog. Otherwise an empty Keyspaces says nothing.
+func (s State) KnowsKeyspaces() bool {
+	return len(s.Keyspaces) > 0 || slices.ContainsFunc(s.Nodes, func(n Node) bool {
+		return n.State == Ready || n.State == NoQuorum || n.Status.GetCatalog() > 0
+	})
+}
+
+// MayServe reports whether one of the named nodes did not answer, but may be running and serving other clients.
+func (s State) MayServe(names []string) bool {
+	return slices.ContainsFunc(s.Nodes, func(n Node) bool {
+		return n.State == Unreachable && !n.PortClosed && slices.Contains(names, n.ID)
+	})
+}
+
+// Size returns the bytes of the keys and values in the groups that report their size.
+func (k Keyspace) Size() (total uint64) {
+	for _, g := range k.Groups {
+		if size := g.Size(); size != nil {
+			total += *size
+		}
+	}
+	return total
+}
+
+// Full reports whether the keyspace has reached its quota, and so rejects new data.
+func (k Keyspace) Full() bool { return k.Quota > 0 && k.Size() >= k.Quota }
 
 // Leaders returns the nodes that lead a group of the keyspace, each once.
 func (k Keyspace) Leaders() (nodes []string) {

@@ -18,7 +18,7 @@ import (
 func TestFindingsHaveTheirStepsInJSON(t *testing.T) {
 	e := doctortest.Healthy(t)
 	e.Nodes[2].State, e.Nodes[2].Status = clusterstate.Down, nil
-	e.Nodes[0].Reasons = []string{"its clock is wrong"}
+	e.Nodes[0].Reasons = []string{"runs with --trial"}
 	e.Keyspaces[0].Groups[0].Lost = true
 	out, err := json.Marshal(doctor.Diagnose(e))
 	if err != nil {
@@ -26,7 +26,7 @@ func TestFindingsHaveTheirStepsInJSON(t *testing.T) {
 	}
 	for _, want := range []string{
 		`"advice":[{"action":"start","nodes":["n3"]},{"action":"run","args":["cluster","remove","n3","--dead"],"nodes":["n3"],"if":"gone"}]`,
-		`"try":"kvctl cluster status","advice":[]`,
+		`"what":"n1 reports: runs with --trial","try":"","advice":[]`,
 		`"keyspace":"carts","group":"3/0","kind":"lost_group","shard":0`,
 		`"advice":[{"action":"start","nodes":["n3"]},{"action":"run","args":["keyspace","recover","carts","--from","FILE","--yes"`,
 	} {
@@ -65,7 +65,7 @@ func TestRecoveryIsAdvisedIfTheCatalogLacksItsMajority(t *testing.T) {
 				{Keyspace: store.CatalogName, Members: strings.Fields(c.members), NonVoters: strings.Fields(c.nonVoters)},
 			}
 			e.Nodes[1].Status.Replicas = []*kvpb.ReplicaStatus{{Keyspace: store.CatalogName, Leader: c.leader}}
-			f := doctor.Diagnose(e).Findings[0]
+			f := doctor.Diagnose(e).Findings[1] // after that of n3
 			if got := len(f.Advice) == 2 && reflect.DeepEqual(f.Advice[1], advice.RecoverCluster().IfGone()); got != c.want {
 				t.Errorf("%s, %s: %+v", name, state, f)
 			}

@@ -12,10 +12,10 @@ import (
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/hint"
+	"github.com/dialkv/dialkv/store"
 )
 
 // The severities of a finding.
@@ -38,6 +38,10 @@ type Diagnosis struct {
 	Healthy  bool      `json:"healthy"` // there is no fault
 	Findings []Finding `json:"findings"`
 	Unseen   []string  `json:"unseen"` // nodes whose metrics could not be read
+	// Unchecked describes the checks that could not be made at nodes that answered.
+	Unchecked []string `json:"unchecked,omitempty"`
+
+	groupsUnknown bool // no node has told the keyspaces
 }
 
 // Finding is one thing that is wrong.
@@ -56,14 +60,48 @@ type Finding struct {
 	// CausedBy names the failed nodes that explain the finding. Each has its own finding.
 	CausedBy []string `json:"caused_by,omitempty"`
 
-	failure bool   // it says that Node has failed, which may cause other findings
-	general string // What without its subject, if several groups or nodes can have the same finding
+	// general continues a list of subjects, if several groups or nodes can have the same finding: " are down".
+	general string
+	group   clusterstate.GroupName
+	// remedy removes the finding, unless it is an effect. fallback is for the case that the remedy, or the removal of
+	// the causes, is not possible. Together they become Try and Advice.
+	remedy, fallback advice.Advice
+
+	stage stage
+	needs []need   // that the finding shows to be unmet
+	cause *cause   // nil if it can explain nothing
+	roots []*cause // that explain it, and that nothing explains
 }
 
-// with returns f with the text and the steps of an advice.
-func (f Finding) with(a advice.Advice) Finding {
-	f.Try, f.Advice = a.Text, a.Steps
+// with returns f with a remedy.
+func (f Finding) with(remedy advice.Advice) Finding {
+	f.remedy = remedy
 	return f
+}
+
+// about returns f as a finding of a group, whose name it puts before What.
+func (f Finding) about(g clusterstate.GroupName) Finding {
+	f.Keyspace, f.Group, f.group = g.Keyspace, g.ID, g
+	if g.ID == store.CatalogGroup.String() {
+		f.Keyspace = store.CatalogName
+	}
+	f.What, f.general = g.String()+": "+f.What, ": "+cmp.Or(f.general, f.What)
+	return f
+}
+
+// advise sets Try and Advice. A remedy without steps is a guess at the cause, so an effect names its causes instead.
+func (f *Finding) advise() {
+	a := f.remedy
+	if len(f.roots) > 0 && len(a.Steps) == 0 {
+		a = advice.Text("follow the advice about " + format.List(f.rootNames()))
+	}
+	switch {
+	case a.Text == "":
+		a = f.fallback
+	case f.fallback.Text != "":
+		a = advice.Format("%v; %v", a, f.fallback)
+	}
+	f.Try, f.Advice = a.Text, append([]advice.Step{}, a.Steps...) // an array in JSON, even if it is empty
 }
 
 // Count returns the number of findings of a severity.
@@ -88,14 +126,15 @@ const (
 	manyLosses  = 10 // of leaders, in an hour
 )
 
-// Diagnose returns what is wrong with a cluster, faults first.
+// Diagnose returns what is wrong with a cluster. Injected faults come first, and every cause precedes its effects.
 func Diagnose(e Examination) Diagnosis {
-	d := Diagnosis{Name: e.Name, Nodes: len(e.Nodes), Findings: []Finding{}, Unseen: []string{}}
+	d := Diagnosis{Name: e.Name, Nodes: len(e.Nodes), Findings: []Finding{}, Unseen: []string{}, groupsUnknown: !e.KnowsKeyspaces()}
+	d.injected(e)
 	for i := range e.Nodes {
 		d.node(e, i)
 	}
 	if len(e.Nodes) == 0 {
-		d.add(Finding{Severity: Fault, What: "the cluster does not know its nodes yet: the first one is starting", Try: "wait a moment"})
+		d.add(Finding{Severity: Fault, What: "the cluster does not know its nodes yet: the first one is starting", remedy: advice.Text("wait a moment")})
 	}
 	d.links(e)
 	d.versions(e)
@@ -114,14 +153,37 @@ func Diagnose(e Examination) Diagnosis {
 			d.group(e, k, g)
 		}
 	}
-	slices.SortStableFunc(d.Findings, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) })
+	d.explain(e)
+	for i := range d.Findings {
+		d.Findings[i].advise()
+	}
+	d.unchecked(e)
 	d.Healthy = d.Count(Fault) == 0
 	return d
 }
 
 func (d *Diagnosis) add(f Finding) {
-	f.Advice = append([]advice.Step{}, f.Advice...) // an array in JSON, also if it is empty
+	f.stage = cmp.Or(f.stage, ofService)
 	d.Findings = append(d.Findings, f)
+}
+
+// unchecked lists the checks that could not be made. Nothing is known of a silent node, which its finding says.
+func (d *Diagnosis) unchecked(e Examination) {
+	note := func(what string, nodes []string, why string) {
+		if len(nodes) > 0 {
+			d.Unchecked = append(d.Unchecked, fmt.Sprintf("%s of %s (%s)", what, format.List(nodes), why))
+		}
+	}
+	const metrics = "the load and other metrics"
+	if e.InProcess {
+		note(metrics, e.nodesWhere(clusterstate.Node.KnowsGroups), "nodes inside kvctl publish none")
+	}
+	noAdmin := e.nodesWhere(func(n clusterstate.Node) bool {
+		return slices.Contains(d.Unseen, n.ID) && n.Status.GetSelf().GetAdmin() == ""
+	})
+	note(metrics, noAdmin, "no --admin address")
+	note(metrics, without(d.Unseen, noAdmin), "the --admin address could not be read from here")
+	note("the links", e.Unprobed, "the probes did not finish, or the release has none")
 }
 
 // sayFunc adds a finding of a node.
@@ -133,16 +195,19 @@ func (d *Diagnosis) node(e Examination, i int) {
 	say := func(severity, what string, try advice.Advice) {
 		d.add(Finding{Severity: severity, Node: n.ID, What: what}.with(try))
 	}
-	if n.Removal == shard.Removed.String() {
-		say(Warning, n.ID+" is not a member of the cluster, but is still listed on this machine", advice.RemoveDead(n.ID).Advice())
+	switch {
+	case isRemoved(n):
+		d.add(Finding{
+			Severity: Warning, Node: n.ID, What: n.ID + " is not a member of the cluster, but is still listed on this machine",
+			stage: ofProcess, cause: failure(n.ID, serviceOf(n.ID)), remedy: advice.RemoveDead(n.ID).Advice(),
+		})
 		return
-	}
-	if n.State == clusterstate.Ready {
-		for _, detail := range n.Reasons {
-			say(Warning, n.ID+" reports: "+detail, advice.Text("kvctl cluster status"))
-		}
-	} else {
-		d.add(failureFinding(e, n))
+	case n.State == clusterstate.Ready:
+		d.reports(n)
+	case n.State == clusterstate.Starting || n.State == clusterstate.NoQuorum:
+		d.add(e.unreadyFinding(n))
+	default:
+		d.add(e.silentFinding(n))
 	}
 	d.circuits(e, n)
 	if n.Removal != "" {
@@ -150,104 +215,43 @@ func (d *Diagnosis) node(e Examination, i int) {
 	} else if n.Drained {
 		say(Warning, n.ID+" is drained: it leads no group until it is restarted", e.restartAdvice(n.ID))
 	}
-	heal := advice.Kvctl("net", "heal").Advice()
-	if f := e.Faults[i]; len(f.GetRules()) > 0 {
-		say(Warning, fmt.Sprintf("links of %s are blocked or delayed by injected faults: %s in force", n.ID, format.Count(len(f.GetRules()), "rule")), heal)
-	}
-	if f := e.Faults[i]; f.GetSkewNs() != 0 {
-		say(Warning, fmt.Sprintf("the clock of %s is set wrong by %v on purpose", n.ID, time.Duration(f.GetSkewNs())), heal)
-	}
-	diskSpace(n, e.Metrics[i], say)
+	d.diskSpace(n, e.Metrics[i])
 	dataInMemory(n, say)
 	d.shortages(n.Status.GetBalancing())
-	stalled := d.stalls(e, n, e.Metrics[i])
+	d.stalls(e, n, e.Metrics[i])
 	switch {
 	case n.Status == nil || e.InProcess:
 	case e.Metrics[i] == nil:
 		d.Unseen = append(d.Unseen, n.ID)
 	default:
-		figures(n, e.Metrics[i], say)
+		e.figures(n, e.Metrics[i], say)
 		d.leaderLosses(e, n.ID, e.Metrics[i])
 		d.restarts(e, n.ID, e.Metrics[i])
-		d.staleness(e, n.ID, e.Metrics[i], stalled)
+		d.staleness(e, n.ID, e.Metrics[i])
 	}
 }
 
-// quorumAdvice is the first advice for a node that reaches no majority.
-var quorumAdvice = advice.BringBack().As("bring the other nodes back, or heal the network partition; it then resumes serving automatically")
+func isRemoved(n clusterstate.Node) bool { return n.Removal == shard.Removed.String() }
 
-// recoverAdvice is the last resort of groups without a majority.
-var recoverAdvice = advice.Format("if they are permanently lost, keep their directories, and %v, which loses the writes that only they have",
-	advice.RecoverCluster().IfGone())
+// clockReport begins the warning of an ap replica whose clock differs from those of its peers.
+const clockReport = "this node's clock is "
 
-// failureFinding returns the finding of a node that is not ready.
-func failureFinding(e Examination, n clusterstate.Node) Finding {
-	f := Finding{Severity: Fault, Node: n.ID, failure: true}
-	var try advice.Advice
-	switch restart := e.restartAdvice(n.ID); {
-	case n.State == clusterstate.NoQuorum:
-		f.What = n.ID + " has lost its quorum: " + firstReasons(n.Reasons)
-		try = quorumAdvice
-		if silent := e.silent(); 2*len(silent) >= len(e.Nodes) || e.lacksCatalogMajority(n) {
-			try = advice.Format("%v; %v", try, recoverAdvice)
-			f.CausedBy, f.general = silent, "the quorum is lost"
+// reports adds the warnings of a ready node. Except for that of its clock, they say themselves what to do.
+func (d *Diagnosis) reports(n clusterstate.Node) {
+	clockSeen := false
+	for _, reason := range n.Reasons {
+		what, try := hint.Detach(reason)
+		f := Finding{Severity: Warning, Node: n.ID, What: n.ID + " reports: " + what, general: " report: " + what, remedy: advice.Text(try)}
+		if strings.HasPrefix(reason, clockReport) {
+			if clockSeen { // each of its groups measures a slightly different offset
+				continue
+			}
+			clockSeen = true
+			f.stage, f.needs = ofHardware, []need{needAll(clockOf(n.ID))}
+			f.general, f.remedy = "", advice.Text("correct the clock of "+n.ID+" (NTP)")
 		}
-	case n.State == clusterstate.Starting:
-		reasons, _ := splitAdvice(n.Reasons)
-		f.What, try = n.ID+" responds but does not serve: "+firstReasons(reasons), e.startingAdvice(n)
-	case n.State == clusterstate.Paused:
-		f.What = n.ID + " is paused: its process is suspended, and has not exited"
-		try = advice.Kvctl("node", "resume", n.ID).Advice()
-	case n.State == clusterstate.Unreachable:
-		f.What = n.ID + " does not respond"
-		check := advice.BringBack(n.ID).As("check that its machine is up and that " + cmp.Or(n.GRPC, "its address") + " can be reached from here")
-		try = advice.Format("%v; %v", check, n.Redundancy.AdviceIfGone(n.ID))
-	case slices.Contains(n.Reasons, clusterstate.DiskFull):
-		f.What = n.ID + " is down: " + clusterstate.DiskFull
-		try = advice.Room(n.ID).Before(advice.BringBack(n.ID)).As("free space there, then " + restart.Text + "; nothing that it acknowledged is lost")
-	case n.Refusal != "":
-		f.What = n.ID + " refuses to run: " + n.Refusal
-		replace := advice.Format("replace it: %v", advice.RemoveDead(n.ID).Before(advice.AddNode()))
-		try = advice.Format("%v; a restart helps only after the cause is repaired: %v", n.Redundancy.Advice(n.ID, replace), restart)
-	default:
-		f.What = n.ID + " is down"
-		try = advice.Format("%v; %v", restart, n.Redundancy.AdviceIfGone(n.ID))
+		d.add(f)
 	}
-	if n.Stranger != "" {
-		f.What += ": " + n.Stranger
-		try = advice.Format("stop the other node, then %v", try)
-	}
-	return f.with(try)
-}
-
-// startingAdvice returns the advice for a node that answers, but does not serve.
-func (e Examination) startingAdvice(n clusterstate.Node) advice.Advice {
-	_, attached := splitAdvice(n.Reasons)
-	switch failures := n.Status.GetFailures(); {
-	case len(failures) > 0:
-		failure := protocol.FromError(failures[0])
-		return advice.Advice{Text: failure.Try, Steps: advice.Of(failure)}
-	case attached != "":
-		return advice.Text(attached)
-	case slices.ContainsFunc(n.Reasons, func(r string) bool { return strings.Contains(r, "disk is full") }):
-		// A node that waits for space says so only in this text. Its answer has no field for it.
-		return advice.Room(n.ID).As("free space there; nothing that it acknowledged is lost")
-	case e.lacksCatalogMajority(n):
-		return advice.Format("%v; %v", quorumAdvice, recoverAdvice)
-	case cannotCommit(n):
-		return advice.Text("repair the link or disk that another finding names")
-	case e.hasBrokenLink(n.ID):
-		return advice.Text("repair its broken links, which another finding names")
-	}
-	return advice.Text("wait a moment; the log has more: kvctl cluster logs " + n.ID)
-}
-
-// restartAdvice returns how the user can start a node again.
-func (e Examination) restartAdvice(node string) advice.Advice {
-	if e.OwnProcesses || e.InProcess {
-		return advice.Restart(node)
-	}
-	return advice.BringBack(node).As("kvnode on its machine, with the --id and --data it had")
 }
 
 // circuits adds a finding if a node has open circuits to other nodes.
@@ -258,36 +262,18 @@ func (d *Diagnosis) circuits(e Examination, n clusterstate.Node) {
 	}
 	names := format.List(open)
 	f := Finding{
-		Severity: Warning, Node: n.ID, general: "the circuit to " + names + " is open",
-		What: fmt.Sprintf("%s sends no calls to %s for now: the circuit is open, because too many failed", n.ID, names),
-		Try:  "kvctl net show, and the other findings about " + names + "; it retries automatically",
+		Severity: Warning, Node: n.ID, general: ": the circuit to " + names + " is open",
+		What:   fmt.Sprintf("%s sends no calls to %s for now: the circuit is open, because too many failed", n.ID, names),
+		remedy: advice.Text("wait, because it retries automatically; then check the link to " + names),
 	}
-	if causes := e.failed(open); len(causes) == len(open) {
-		f.CausedBy = causes
+	for _, peer := range open {
+		f.needs = append(f.needs, needContact(n.ID, []string{peer}, 0).served([]string{peer}))
 	}
 	d.add(f)
 }
 
-// splitAdvice returns the reasons of a node without the advice that some of them end with, and the first advice.
-func splitAdvice(reasons []string) (plain []string, first string) {
-	for _, r := range reasons {
-		reason, try := hint.Detach(r)
-		plain, first = append(plain, reason), cmp.Or(first, try)
-	}
-	return plain, first
-}
-
-// firstReasons joins the first few reasons of a node, which may have one for each of its groups.
-func firstReasons(reasons []string) string {
-	const most = 3
-	if len(reasons) <= most {
-		return strings.Join(reasons, "; ")
-	}
-	return fmt.Sprintf("%s; and %d more", strings.Join(reasons[:most-1], "; "), len(reasons)-most+1)
-}
-
 // figures calls say with the findings that the metrics of a node show.
-func figures(of clusterstate.Node, m Metrics, say sayFunc) {
+func (e Examination) figures(of clusterstate.Node, m Metrics, say sayFunc) {
 	node := of.ID
 	if took := m.syncs(); took > slowSync {
 		say(Warning, fmt.Sprintf("the disk of %s takes %s for a sync on average, and every write waits for one", node, format.Duration(took)), advice.Text("a faster disk, or one that nothing else writes to"))
@@ -297,7 +283,7 @@ func figures(of clusterstate.Node, m Metrics, say sayFunc) {
 			of.Redundancy.Advice(node, advice.Format("replace the node: %v", advice.Remove(node).Before(advice.AddNode()))))
 	}
 	if n := m.Sum("kv_node_panics_total"); n > 0 {
-		say(Fault, fmt.Sprintf("%s failed with a panic in %s, which is a bug", format.Count(int(n), "request"), node), advice.Format("kvctl cluster logs %s: it has the stack", node))
+		say(Fault, fmt.Sprintf("%s failed with a panic in %s, which is a bug", format.Count(int(n), "request"), node), advice.Text(e.logOf(node)+": it has the stack"))
 	}
 	byRate := m.Where("kv_node_shed_total", func(x *dto.Metric) bool { return Label(x, "limit") == "rate" })
 	if n := m.Sum("kv_node_shed_total") - byRate; n > 0 {
@@ -317,28 +303,32 @@ func (d *Diagnosis) leaderLosses(e Examination, node string, m Metrics) {
 	up := time.Since(time.Unix(int64(m.Sum("process_start_time_seconds")), 0))
 	if n := m.Sum("kv_node_raft_leader_losses_total"); n > manyLosses*max(1, up.Hours()) && m["process_start_time_seconds"] != nil {
 		d.add(Finding{
-			Severity: Warning, Node: node, CausedBy: e.silent(), general: "contact with a leader was lost many times",
-			What: fmt.Sprintf("%s lost contact with a leader %s in %v", node, format.Times(int(n)), up.Round(time.Minute)),
-			Try:  "check its disk, CPU and network: heartbeats arrive too late",
+			Severity: Warning, Node: node, general: ": contact with a leader was lost many times",
+			What:   fmt.Sprintf("%s lost contact with a leader %s in %v", node, format.Times(int(n)), up.Round(time.Minute)),
+			needs:  []need{needContact(node, e.nodesWhere(func(clusterstate.Node) bool { return true }), 0)},
+			remedy: advice.Text("check the disks, CPUs and links for anything that delays heartbeats"),
 		})
 	}
 }
 
-// staleness adds a finding for each ap group of a node that has not heard from a member for long. It skips the
-// stalled groups, which are stale for another reason.
-func (d *Diagnosis) staleness(e Examination, node string, m Metrics, stalled []string) {
+// staleness adds a finding for each ap group of a node that has not heard from a member for long.
+func (d *Diagnosis) staleness(e Examination, node string, m Metrics) {
 	for _, x := range m["kv_node_ap_staleness_seconds"].GetMetric() {
-		if age := time.Duration(value(x) * float64(time.Second)); age > longUnheard && !slices.Contains(stalled, Label(x, "group")) {
-			members := e.members(Label(x, "group"))
-			try := advice.BringBack(e.silentOf(members)...).As("restart the member that does not respond, or heal the link: kvctl net show")
-			d.add(Finding{
-				Severity: Warning, Node: node, Keyspace: Label(x, "keyspace"), Group: Label(x, "group"),
-				What: fmt.Sprintf("%s has not heard from all members of %s group %s for %s, so its data may be that old", node, Label(x, "keyspace"), Label(x, "group"), format.Duration(age)),
-
-				CausedBy: e.failed(members),
-				general:  fmt.Sprintf("a member was not heard for more than %v, so reads may lack its writes", longUnheard),
-			}.with(try))
+		age := time.Duration(value(x) * float64(time.Second))
+		if age <= longUnheard {
+			continue
 		}
+		members := e.group(Label(x, "group")).Members
+		f := Finding{
+			Severity: Warning, Node: node, needs: []need{needContact(node, members, 0)},
+			What:    fmt.Sprintf("%s has not heard from all members for %s, so its data may be that old", node, format.Duration(age)),
+			general: fmt.Sprintf("a member was not heard for more than %v, so reads may lack its writes", longUnheard),
+			remedy:  advice.Text("check the links between the members"),
+		}
+		if silent := e.silentOf(members); len(silent) > 0 {
+			f.remedy = advice.BringBack(silent...).Advice()
+		}
+		d.add(f.about(e.GroupName(Label(x, "keyspace"), Label(x, "group"))))
 	}
 }
 
@@ -347,7 +337,10 @@ func (d *Diagnosis) versions(e Examination) {
 	users := slices.ContainsFunc(e.Nodes, func(n clusterstate.Node) bool { return n.Status.GetUsers() })
 	for _, n := range e.Nodes {
 		if users && n.Status.GetVersion() != "" && !n.Status.GetRights() {
-			d.add(Finding{Severity: Fault, Node: n.ID, What: n.ID + " runs an earlier release, which does not enforce permissions", Try: "kvnode of the release that the other nodes have"})
+			d.add(Finding{
+				Severity: Fault, Node: n.ID, What: n.ID + " runs an earlier release, which does not enforce permissions",
+				remedy: advice.Text("kvnode of the release that the other nodes have"),
+			})
 		}
 	}
 	var all []string
@@ -359,7 +352,10 @@ func (d *Diagnosis) versions(e Examination) {
 	}
 	if len(all) > 1 {
 		slices.Sort(all)
-		d.add(Finding{Severity: Warning, What: "the nodes run different releases: " + strings.Join(all, ", "), Try: "the same release on every node, when the upgrade is over"})
+		d.add(Finding{
+			Severity: Warning, What: "the nodes run different releases: " + strings.Join(all, ", "),
+			remedy: advice.Text("the same release on every node, when the upgrade is over"),
+		})
 	}
 	if e.Upgrading {
 		d.add(Finding{
@@ -371,9 +367,9 @@ func (d *Diagnosis) versions(e Examination) {
 
 // removal adds the finding of a node that is being removed.
 func (d *Diagnosis) removal(e Examination, n clusterstate.Node) {
-	f := Finding{Severity: Warning, Node: n.ID, What: n.ID + " is being removed", Try: "wait; it needs the other members of its groups"}
+	f := Finding{Severity: Warning, Node: n.ID, What: n.ID + " is being removed", remedy: advice.Text("wait; it needs the other members of its groups")}
 	if n.Removal == shard.Leaving.String() {
-		f.Try += fmt.Sprintf("; %v --cancel lets it stay", advice.Remove(n.ID)) // no step, because waiting is preferred
+		f.remedy.Text += fmt.Sprintf("; %v --cancel lets it stay", advice.Remove(n.ID)) // no step, because waiting is preferred
 		if e.staying() == 0 {
 			f.What += ", and no node stays that could take its replicas"
 			f = f.with(advice.Format("%v, or %v", advice.AddNode(), advice.Kvctl("cluster", "remove", "--cancel")))

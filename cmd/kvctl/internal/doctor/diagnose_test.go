@@ -42,7 +42,7 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		severity, says string
 		try            string
 	}{
-		"a node that is down":      {func(e *doctor.Examination) { e.Nodes[2].State, e.Nodes[2].Status = "down", nil }, doctor.Fault, "n3 is down", "kvctl node restart n3"},
+		"a node that is down":      {func(e *doctor.Examination) { e.Nodes[2].State, e.Nodes[2].Status = "down", nil }, doctor.Fault, "n3 is down", "kvctl node start n3"},
 		"one of somebody else's":   {func(e *doctor.Examination) { e.Nodes[2].State, e.Nodes[2].Status, e.OwnProcesses = "down", nil, false }, doctor.Fault, "n3 is down", "kvnode on its machine"},
 		"one that is paused":       {func(e *doctor.Examination) { e.Nodes[2].State, e.Nodes[2].Status = "paused", nil }, doctor.Fault, "n3 is paused", "node resume n3"},
 		"one that is out of reach": {func(e *doctor.Examination) { e.Nodes[2].State, e.Nodes[2].Status = "unreachable", nil }, doctor.Fault, "n3 does not respond", "127.0.0.1:1 can be reached"},
@@ -52,7 +52,7 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		}, doctor.Fault, "the disk is full", "nothing that it acknowledged is lost"},
 		"one that a full disk ended": {func(e *doctor.Examination) {
 			e.Nodes[2].State, e.Nodes[2].Reasons, e.Nodes[2].Status = "down", []string{clusterstate.DiskFull}, nil
-		}, doctor.Fault, "n3 is down: its disk is full", "free space there, then kvctl node restart n3"},
+		}, doctor.Fault, "n3 is down: its disk is full", "free space there, then kvctl node start n3"},
 		"one that refuses to run": {func(e *doctor.Examination) {
 			e.Nodes[2].State, e.Nodes[2].Refusal, e.Nodes[2].Status = "down", "a file is missing", nil
 		}, doctor.Fault, "n3 refuses to run: a file is missing", "replace it: kvctl cluster remove n3 --dead"},
@@ -62,7 +62,7 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		}, doctor.Fault, "1 unreadable row", "keep the directory of n2"},
 		"one without a quorum": {func(e *doctor.Examination) {
 			e.Nodes[0].State, e.Nodes[0].Reasons = clusterstate.NoQuorum, []string{"a"}
-		}, doctor.Fault, "n1 has lost its quorum: a", "heal the network partition"},
+		}, doctor.Fault, "n1 has lost its quorum (a)", "check the links"},
 		"one whose replica says what to do": {func(e *doctor.Examination) {
 			e.Nodes[0].State, e.Nodes[0].Reasons = "starting", []string{"a", "b; try: c"}
 		}, doctor.Fault, "does not serve: a; b", "c"},
@@ -76,20 +76,26 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		"one that was removed": {func(e *doctor.Examination) {
 			e.Nodes[2].State, e.Nodes[2].Status, e.Nodes[2].Removal = "down", nil, "removed"
 		}, doctor.Warning, "n3 is not a member", "remove n3 --dead"},
-		"a lost group":  {func(e *doctor.Examination) { carts(e).Lost = true }, doctor.Fault, "carts group 3/0: lost", "keyspace recover carts"},
+		"a lost group":  {func(e *doctor.Examination) { carts(e).Lost = true }, doctor.Fault, "carts: lost", "keyspace recover carts"},
 		"too few nodes": {func(e *doctor.Examination) { e.Keyspaces[0].Replicas = 4 }, doctor.Warning, "should have 4 replicas", "cluster add"},
 		"a pause that holds moves back": {func(e *doctor.Examination) {
 			e.Balancing = clusterstate.Balancing{Paused: true, Planned: 2}
 		}, doctor.Warning, "balancing is paused", "resume"},
-		"one that has to say a lot": {func(e *doctor.Examination) { e.Nodes[0].Reasons = []string{"its clock is wrong"} }, doctor.Warning, "n1 reports: its clock is wrong", "status"},
+		"one that has to say a lot": {func(e *doctor.Examination) { e.Nodes[0].Reasons = []string{"a; try: b"} }, doctor.Warning, "n1 reports: a", "b"},
 		"one that gave another up":  {func(e *doctor.Examination) { e.Nodes[0].Status.OpenCircuits = []string{"n2", "n3"} }, doctor.Warning, "n1 sends no calls to n2 and n3", "automatically"},
 		"one that is drained":       {func(e *doctor.Examination) { e.Nodes[1].Drained = true }, doctor.Warning, "n2 is drained", "restart n2"},
-		"rules": {func(e *doctor.Examination) {
+		"a clock that its groups measure": {func(e *doctor.Examination) {
+			e.Nodes[1].Reasons = []string{"this node's clock is 3.001s ahead", "this node's clock is 3.002s ahead"}
+		}, doctor.Warning, "3.001s ahead", "correct the clock of n2"},
+		"a process that hangs": {func(e *doctor.Examination) {
+			e.Nodes[2].State, e.Nodes[2].Status, e.Nodes[2].PID = clusterstate.Unreachable, nil, 7
+		}, doctor.Fault, "although its process is running", "cluster logs n3"},
+		"rules of a later release": {func(e *doctor.Examination) {
 			e.Faults[0] = &kvpb.FaultsResponse{Rules: []*kvpb.LinkRule{{}, {}}}
-		}, doctor.Warning, "2 rules in force", "net heal"},
-		"a clock":                     {func(e *doctor.Examination) { e.Faults[0] = &kvpb.FaultsResponse{SkewNs: 3e9} }, doctor.Warning, "wrong by 3s on purpose", "net heal"},
+		}, doctor.Warning, "The links of n1 have rules of a later release", "net heal"},
+		"a clock":                     {func(e *doctor.Examination) { e.Faults[0] = &kvpb.FaultsResponse{SkewNs: 3e9} }, doctor.Warning, "The clock of n1 is off by 3s", "net heal"},
 		"releases":                    {func(e *doctor.Examination) { e.Nodes[1].Status.Version = "v2" }, doctor.Warning, "different releases: v1, v2", "the same"},
-		"an election":                 {func(e *doctor.Examination) { orders(e).Leader = "" }, doctor.Fault, "orders group 2/0: no leader, though 3 of 3", "net show"},
+		"an election":                 {func(e *doctor.Examination) { orders(e).Leader = "" }, doctor.Fault, "orders: no leader, though 3 of 3", "check the links"},
 		"no majority":                 {func(e *doctor.Examination) { orders(e).Leader = ""; silence(orders(e), 1, 2) }, doctor.Fault, "1 of 3 members respond and a majority is 2", "node recover"},
 		"a majority and no more":      {func(e *doctor.Examination) { silence(orders(e), 2) }, doctor.Warning, "2 of 3 members respond; one more failure", "restart"},
 		"two members":                 {func(e *doctor.Examination) { orders(e).Members = []string{"n1", "n2"} }, doctor.Warning, "it has 2 members and needs both", "--replicas 3"},
@@ -104,10 +110,10 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		"a host that asks too much":   {shows(1, "kv_node_shed_total{op=\"get\",limit=\"rate\"} 2\n"), doctor.Warning, "n2 rejected 2 requests from hosts", "--client-rate"},
 		"stalls":                      {shows(1, "kv_node_write_stalls_total 1\n"), doctor.Warning, "stopped writes once", "disk"},
 		"elections":                   {shows(1, "kv_node_raft_leader_losses_total 11\n"), doctor.Warning, "lost contact with a leader 11 times", "heartbeats"},
-		"a member that is not heard":  {shows(1, "kv_node_ap_staleness_seconds{keyspace=\"carts\",group=\"3/0\"} 12.5\n"), doctor.Warning, "n2 has not heard from all members of carts group 3/0 for 12.5s", "net show"},
-		"stuck replication":           {shows(1, "kv_node_ap_stalled_seconds{group=\"3/0\",peer=\"n3\"} 12\nkv_node_ap_staleness_seconds{group=\"3/0\"} 12\n"), doctor.Fault, "from n3 to n2 is stuck", "the log of n2"},
+		"a member that is not heard":  {shows(1, "kv_node_ap_staleness_seconds{keyspace=\"carts\",group=\"3/0\"} 12.5\n"), doctor.Warning, "carts: n2 has not heard from all members for 12.5s", "check the links"},
+		"stuck replication":           {shows(1, "kv_node_ap_stalled_seconds{group=\"3/0\",peer=\"n3\"} 12\n"), doctor.Fault, "from n3 to n2 is stuck", "the log of n2"},
 		"a stuck ap peer":             {stalls("ap", &kvpb.Stalls{PeerNs: map[string]int64{"n3": 12e9}}), doctor.Fault, "from n3 to n2 is stuck", "keep the data of n3"},
-		"a stuck follower":            {stalls("cp", &kvpb.Stalls{PeerNs: map[string]int64{"n3": 12e9}}), doctor.Fault, "from n2 to n3 is stuck", "from n2 to n3 (MTU)"},
+		"a stuck follower":            {stalls("cp", &kvpb.Stalls{PeerNs: map[string]int64{"n3": 12e9}}), doctor.Fault, "from n2 to n3 is stuck", "from n2 to n3 (delay, loss, MTU)"},
 		"no commits":                  {stalls("cp", &kvpb.Stalls{CommitNs: 11e9, PeerNs: map[string]int64{"n1": 9e9, "n3": 9e9}}), doctor.Fault, "k group 2/0: the leader n2 commits nothing", "from n2 to n1 and n3"},
 		"a stuck disk":                {stalls("cp", &kvpb.Stalls{CommitNs: 6e9, DiskNs: 6e9}), doctor.Fault, "the disk of n2 has finished no write", "kernel log"},
 		"brief stalls":                {stalls("cp", &kvpb.Stalls{CommitNs: 7e9, DiskNs: 2e9, PeerNs: map[string]int64{"n3": 7e9}}), "", "", ""},
@@ -156,6 +162,19 @@ func TestNoRecoveryIsAdvisedWhileReplicasOpen(t *testing.T) {
 	findings := fmt.Sprint(doctor.Diagnose(e).Findings)
 	if !strings.Contains(findings, "n1 has not opened its replica") || strings.Contains(findings, "recover") {
 		t.Error(findings)
+	}
+}
+
+// The operator's machine may be the only one that cannot reach a leader.
+func TestSilentLeaderThatOthersFollowIsNoOutage(t *testing.T) {
+	for state, want := range map[string]string{clusterstate.Unreachable: "still follow it", clusterstate.Down: "no writes"} {
+		e := doctortest.Healthy(t)
+		g := &e.Keyspaces[1].Groups[0]
+		e.Nodes[0].State, e.Nodes[0].Status = state, nil
+		g.Leader, g.Replicas[0].Role, g.Replicas[1].Leader = "", clusterstate.Unreachable, "n1"
+		if got := doctor.Diagnose(e).Findings[1].What; !strings.Contains(got, want) {
+			t.Errorf("n1 is %s: %s", state, got)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -18,6 +19,8 @@ type Examination struct {
 	Faults  []*kvpb.FaultsResponse // by node; nil if it did not answer
 	Metrics []Metrics              // by node; nil if they could not be read
 	Links   [][]*kvpb.BrokenLink   // by node; see CheckLinks
+
+	Unprobed []string // the nodes that answered, but did not probe their links for CheckLinks
 
 	OwnProcesses bool // kvctl started the nodes, and can start them again
 	InProcess    bool // the nodes run in this process, and show no metrics
@@ -55,14 +58,19 @@ func (e Examination) MissesLiveNode() bool {
 	return slices.ContainsFunc(e.Nodes, func(n clusterstate.Node) bool { return n.State == clusterstate.Unreachable && listed[n.ID] })
 }
 
-// silent returns the nodes that did not answer.
-func (e Examination) silent() (names []string) {
+// nodesWhere returns the names of the nodes for which keep returns true.
+func (e Examination) nodesWhere(keep func(clusterstate.Node) bool) (names []string) {
 	for _, n := range e.Nodes {
-		if n.Status == nil {
+		if keep(n) {
 			names = append(names, n.ID)
 		}
 	}
 	return names
+}
+
+// silent returns the nodes that did not answer.
+func (e Examination) silent() []string {
+	return e.nodesWhere(func(n clusterstate.Node) bool { return n.Status == nil })
 }
 
 // silentOf returns those of the named nodes that did not answer.
@@ -73,13 +81,19 @@ func (e Examination) silentOf(names []string) []string {
 // lacksCatalogMajority reports whether the catalog has no leader, and cannot elect one without the silent nodes. It
 // counts the voters that n knows.
 func (e Examination) lacksCatalogMajority(n clusterstate.Node) bool {
-	catalog := catalogReplica(n)
-	voters := slices.DeleteFunc(slices.Clone(catalog.GetMembers()), func(name string) bool {
-		return slices.Contains(catalog.GetNonVoters(), name)
-	})
+	voters := votersOf(catalogReplica(n))
 	silent := len(e.silentOf(voters))
 	hasLeader := slices.ContainsFunc(e.Nodes, func(other clusterstate.Node) bool { return catalogReplica(other).GetLeader() != "" })
 	return !hasLeader && silent > 0 && len(e.listed(voters))-silent <= len(voters)/2
+}
+
+// leaderOf returns a node that says that it leads the group with the ID, or "".
+func (e Examination) leaderOf(id string) string {
+	if id != store.CatalogGroup.String() {
+		return e.group(id).Leader
+	}
+	leaders := e.nodesWhere(func(n clusterstate.Node) bool { return catalogReplica(n).GetRole() == "leader" })
+	return cmp.Or(leaders...)
 }
 
 // catalogReplica returns the status of a node's replica of the catalog, or nil.
@@ -127,14 +141,14 @@ func (e Examination) failed(names []string) []string {
 	return unready
 }
 
-// members returns the members of the group with the ID.
-func (e Examination) members(id string) []string {
+// group returns the group with the ID, or the zero Group.
+func (e Examination) group(id string) clusterstate.Group {
 	for _, k := range e.Keyspaces {
 		for _, g := range k.Groups {
 			if g.ID == id {
-				return g.Members
+				return g
 			}
 		}
 	}
-	return nil
+	return clusterstate.Group{}
 }

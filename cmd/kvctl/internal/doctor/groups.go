@@ -14,33 +14,30 @@ import (
 
 // group adds the findings of one group.
 func (d *Diagnosis) group(e Examination, k clusterstate.Keyspace, g clusterstate.Group) {
-	add := func(f Finding) {
-		f.Keyspace, f.Group, f.general = k.Name, g.ID, f.What
-		f.What = fmt.Sprintf("%s group %s: %s", k.Name, g.ID, f.What)
-		d.add(f)
-	}
+	name := e.GroupName(k.Name, g.ID)
 	for _, r := range g.Replicas {
-		if f, ok := replicaFinding(r); ok {
-			add(f)
+		if f, ok := replicaFinding(r, without(g.Members, e.silent())); ok {
+			d.add(f.about(name))
 		}
 	}
-	if f, ok := availabilityFinding(k, g, e.silentOf(g.Members), e.opening(g)); ok {
-		f.CausedBy = e.failed(g.Members)
-		add(f)
+	if f, ok := e.availabilityFinding(k, g); ok {
+		d.add(f.about(name))
 	} else if f, ok := redundancyFinding(k, g, e.staying()); ok {
-		add(f)
+		d.add(f.about(name))
 	}
 }
 
-func replicaFinding(r clusterstate.Replica) (f Finding, ok bool) {
+// replicaFinding returns the finding of a replica that lacks writes. responding are the members that answered.
+func replicaFinding(r clusterstate.Replica, responding []string) (f Finding, ok bool) {
 	f = Finding{Severity: Warning, Node: r.Node}
 	switch {
 	case r.Lost > 0:
 		f.What = fmt.Sprintf("%s that %s held in memory were lost in a restart", format.Count(int(r.Lost), "write"), r.Node)
-		f.Try = "durability fsync or os, for data that must survive a restart"
+		f.remedy = advice.Text("durability fsync or os, for data that must survive a restart")
 	case r.Role != clusterstate.Unreachable && r.Behind > FarBehind:
 		f.What = fmt.Sprintf("%s responds but lacks %s", r.Node, format.Count(int(r.Behind), "write"))
-		f.Try = "wait; if the number does not fall, check its links and its disk"
+		f.remedy = advice.Text("wait; if the number does not fall, check its links and its disk")
+		f.needs = []need{needContact(r.Node, responding, 0)}
 	}
 	return f, f.What != ""
 }
@@ -58,38 +55,71 @@ func (e Examination) opening(g clusterstate.Group) string {
 }
 
 // availabilityFinding returns the finding of a group that does not serve, or would not after one more failure.
-// silent lists the members that do not respond. opening names a member that is still starting, or is "".
-func availabilityFinding(k clusterstate.Keyspace, g clusterstate.Group, silent []string, opening string) (f Finding, ok bool) {
-	voters, answer := len(g.Members)-len(g.NonVoters), 0
+func (e Examination) availabilityFinding(k clusterstate.Keyspace, g clusterstate.Group) (f Finding, ok bool) {
+	voters, responding := without(g.Members, g.NonVoters), []string(nil)
 	for _, r := range g.Replicas {
-		if r.Role != clusterstate.Unreachable && slices.Contains(g.Members, r.Node) && !slices.Contains(g.NonVoters, r.Node) {
-			answer++
+		if r.Role != clusterstate.Unreachable && slices.Contains(voters, r.Node) {
+			responding = append(responding, r.Node)
 		}
 	}
+	silent, opening := e.silentOf(g.Members), e.opening(g)
 	recovery, bringBack := advice.RecoverGroups(k.Name), advice.BringBack(silent...)
-	f.Severity = Fault
-	switch majority := voters/2 + 1; {
+	counted := fmt.Sprintf("%d of %d members respond", len(responding), len(voters))
+	f = Finding{Severity: Fault, needs: []need{needService(without(voters, responding))}}
+	switch majority := len(voters)/2 + 1; {
 	case g.Recovering:
 		f.What, f.Kind, f.Shard = "lost, and the recovery is not finished; no reads, no writes", UnfinishedRecovery, &g.Shard
-		f = f.with(advice.Format("if it was interrupted: %v", recovery))
+		f.needs, f.fallback = []need{needService(g.Members)}, advice.Format("if it was interrupted: %v", recovery)
 	case g.Lost:
-		f.What, f.Kind, f.Shard = "lost: no reachable node has the data; no reads, no writes", LostGroup, &g.Shard
-		f = f.with(advice.Format("%v; if all are permanently lost, keep their directories, and %v", bringBack.As("bring back a member"), recovery))
+		f.What, f.Kind, f.Shard = "lost: no reachable node has the data"+e.outage(g, "no reads, no writes"), LostGroup, &g.Shard
+		f.needs, f.remedy = []need{needService(g.Members)}, bringBack.As("bring back a member")
+		f.fallback = advice.Format("if all members are permanently lost, keep their directories, and %v", recovery)
 	case k.Mode != store.CP.String():
-	case g.Leader == "" && opening != "" && (voters == 0 || voters-len(silent) >= majority):
-		f.What = fmt.Sprintf("no leader: %s has not opened its replica yet; no writes, no strong reads", opening)
-		f.Try = "wait, because a node opens its groups one after the other"
-	case g.Leader == "" && answer < majority:
-		f.What = fmt.Sprintf("no leader: %d of %d members respond and a majority is %d; no writes, no strong reads", answer, voters, majority)
-		f = f.with(advice.Format("%v; %v; with one node left, kvctl node recover does the same", bringBack.As("restart the others"), recoverAdvice))
+	case g.Leader == "" && opening != "" && (len(voters) == 0 || len(voters)-len(silent) >= majority):
+		f.What = fmt.Sprintf("no leader: %s has not opened its replica yet; %s", opening, noLeader)
+		f.needs, f.remedy = []need{needService([]string{opening})}, advice.Text("wait, because a node opens its groups one after the other")
+	case e.followedLeader(g) != "":
+		f.Severity, f.remedy = Warning, bringBack.Advice()
+		f.What = fmt.Sprintf("its leader %s does not respond here, but other members still follow it", e.followedLeader(g))
+	case g.Leader == "" && len(responding) < majority:
+		f.What = fmt.Sprintf("no leader is known: %s and a majority is %d%s", counted, majority, e.outage(g, noLeader))
+		f.remedy, f.fallback = bringBack.As("restart the others"), recoverAdvice
 	case g.Leader == "":
-		f.What = fmt.Sprintf("no leader, though %d of %d members respond; no writes, no strong reads", answer, voters)
-		f.Try = "wait a moment, because an election may be in progress; then check with kvctl net show whether they can reach each other"
-	case answer == majority && answer < voters:
-		f = Finding{Severity: Warning}.with(bringBack.As("restart the others"))
-		f.What = fmt.Sprintf("%d of %d members respond; one more failure loses the majority", answer, voters)
+		f.What = fmt.Sprintf("no leader, though %s; %s", counted, noLeader)
+		f.needs, f.remedy = nil, electionAdvice
+		for _, candidate := range responding {
+			f.needs = append(f.needs, needMajority(candidate, voters).served(voters))
+		}
+	case len(responding) == majority && len(responding) < len(voters):
+		f.Severity, f.remedy = Warning, bringBack.As("restart the others")
+		f.What = counted + "; one more failure loses the majority"
+		if e.MayServe(silent) {
+			f.What = counted + "; if the others are down, one more failure loses the majority"
+		}
 	}
 	return f, f.What != ""
+}
+
+// noLeader is the consequence of a missing leader.
+const noLeader = "no writes, no strong reads"
+
+// outage returns the end of a finding about a group of which too few members respond. It states the consequence only
+// if the silent members are known not to serve.
+func (e Examination) outage(g clusterstate.Group, consequence string) string {
+	if e.MayServe(g.Members) {
+		return "; the members that do not respond may be serving other clients"
+	}
+	return "; " + consequence
+}
+
+// followedLeader returns the leader of a group if it did not answer and may be running, or "".
+func (e Examination) followedLeader(g clusterstate.Group) string {
+	for _, r := range g.Replicas {
+		if g.Leader == "" && e.MayServe([]string{r.Leader}) {
+			return r.Leader
+		}
+	}
+	return ""
 }
 
 // redundancyFinding returns the finding of a group that has too few members. nodes counts those that stay.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -19,12 +20,18 @@ const linksLimit = 15 * time.Second
 // CheckLinks lets the nodes that have answered probe their links to all others. Nodes of earlier releases cannot.
 func (e *Examination) CheckLinks(ctx context.Context, c clusterstate.Cluster) {
 	e.Links = make([][]*kvpb.BrokenLink, len(e.Nodes))
+	errs := make([]error, len(e.Nodes))
 	clusterstate.Each(e.Nodes, func(i int, n clusterstate.Node) {
-		if n.Status.GetVersion() != "" { // otherwise it has answered only over HTTP, or not at all
-			resp, _ := clusterstate.Call(ctx, c, n.ID, linksLimit, kvpb.AdminClient.CheckLinks, new(kvpb.CheckLinksRequest)) // nil after an error
-			e.Links[i] = resp.GetBroken()
+		if n.KnowsGroups() {
+			resp, err := clusterstate.Call(ctx, c, n.ID, linksLimit, kvpb.AdminClient.CheckLinks, new(kvpb.CheckLinksRequest))
+			e.Links[i], errs[i] = resp.GetBroken(), err
 		}
 	})
+	for i, err := range errs {
+		if err != nil {
+			e.Unprobed = append(e.Unprobed, e.Nodes[i].ID)
+		}
+	}
 }
 
 // linkFailure is how a link fails.
@@ -76,26 +83,44 @@ func (e Examination) brokenLinks() (merged []brokenLinks) {
 // links adds the findings of broken links. Links to a node that does not answer are effects of its failure.
 func (d *Diagnosis) links(e Examination) {
 	for _, b := range e.brokenLinks() {
-		f := Finding{Severity: Fault, Try: b.advice()}
+		f := Finding{Severity: Fault, stage: ofHardware, remedy: advice.Text(b.advice())}
 		f.What = fmt.Sprintf("%s cannot reach %s: ", firstNames(b.from), firstNames(b.targets))
 		if b.gossip {
 			f.Severity = Warning
 			f.What += "only gossip is blocked: "
 		}
-		if f.What += b.cause.Describe(); b.detail != "" {
+		f.What += b.cause.Describe()
+		if b.detail != "" {
 			f.What += " (" + strings.Join(strings.Fields(b.detail), " ") + ")"
 		}
 		if len(b.from) == 1 {
 			f.Node = b.from[0]
 		}
-		if b.silent {
-			f.CausedBy = b.to
-			if b.cause == link.Refused || b.cause == link.Silent { // as from any dead node
-				f.Severity = Warning
-			}
+		if !b.gossip {
+			f.cause = &cause{name: "the broken links", breaks: b.parts()}
+		}
+		for _, to := range b.to {
+			f.needs = append(f.needs, needAll(machineOf(to)))
+		}
+		switch {
+		case !b.silent:
+		case b.cause == link.Refused || b.cause == link.Silent: // as from any dead node
+			f.Severity = Warning
+		default: // the target may be silent for the same reason
+			f.remedy, f.fallback = advice.Advice{}, f.remedy
 		}
 		d.add(f)
 	}
+}
+
+// parts returns the links.
+func (b brokenLinks) parts() (parts []part) {
+	for _, from := range b.from {
+		for _, to := range b.to {
+			parts = append(parts, linkOf(from, to))
+		}
+	}
+	return parts
 }
 
 // advice returns what to try about the links.
@@ -114,12 +139,8 @@ func (b brokenLinks) advice() string {
 	return fmt.Sprintf("check --listen and --advertise of %s, and the firewalls and routes from %s", to, from)
 }
 
-// hasBrokenLink reports whether a link from or to the node is broken, other than one for gossip.
-func (e Examination) hasBrokenLink(node string) bool {
-	return slices.ContainsFunc(e.brokenLinks(), func(b brokenLinks) bool {
-		return !b.gossip && !b.silent && (slices.Contains(b.from, node) || slices.Contains(b.to, node))
-	})
-}
+// maxNamed is how many nodes a finding names.
+const maxNamed = 4
 
 // firstNames lists the first few names, and counts the others.
 func firstNames(names []string) string {

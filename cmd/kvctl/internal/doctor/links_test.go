@@ -39,8 +39,8 @@ func TestLinksOfOneNodeAreFewFindings(t *testing.T) {
 	for state, want := range map[string]string{
 		clusterstate.Down:        "n9 is down",
 		clusterstate.Unreachable: "n9 does not respond; [n9] n1, n2, n3 and 5 more cannot reach n9 at a",
-		clusterstate.Starting: "n9 responds but does not serve; n1, n2, n3 and 5 more cannot reach n9 at a; " +
-			"n9 cannot reach n1 at a, n2 at a, n3 at a and 5 more",
+		clusterstate.Starting: "n1, n2, n3 and 5 more cannot reach n9 at a; n9 cannot reach n1 at a, n2 at a, n3 at a and 5 more; " +
+			"[the broken links] n9 responds but does not serve",
 	} {
 		e := doctor.Examination{InProcess: true, Faults: make([]*kvpb.FaultsResponse, 9), Metrics: make([]doctor.Metrics, 9)}
 		e.Links = make([][]*kvpb.BrokenLink, 9)
@@ -50,7 +50,7 @@ func TestLinksOfOneNodeAreFewFindings(t *testing.T) {
 			e.Nodes = append(e.Nodes, clusterstate.Node{ID: name, State: clusterstate.Ready, Status: new(kvpb.StatusResponse)})
 			e.Links[i] = []*kvpb.BrokenLink{{Node: "n9", Addr: "a", Cause: string(link.Silent)}}
 			if state == clusterstate.Starting {
-				last.Status = new(kvpb.StatusResponse)
+				last.Status = &kvpb.StatusResponse{Replicas: []*kvpb.ReplicaStatus{{Mode: "cp", Members: []string{"n1", "n2", "n9"}}}}
 				e.Links[8] = append(e.Links[8], &kvpb.BrokenLink{Node: name, Addr: "a", Cause: string(link.Silent)})
 			}
 		}

@@ -21,15 +21,16 @@ func (d *Diagnosis) restarts(e Examination, node string, m Metrics) {
 	reported := make(map[string]bool)
 	for _, l := range restartLimits {
 		for _, x := range m[l.metric].GetMetric() {
-			f := Finding{Severity: Warning, Node: node, Keyspace: Label(x, "keyspace"), Group: Label(x, "group")}
-			if int(value(x)) < l.warn || reported[f.Group] {
+			group := Label(x, "group")
+			if int(value(x)) < l.warn || reported[group] {
 				continue
 			}
-			reported[f.Group] = true
-			f.general = fmt.Sprintf("nodes have restarted many times while a member was away; calls may fail after about %d starts", l.limit)
-			f.What = fmt.Sprintf("%s group %s: nodes have restarted %.0f times while a member was away; calls may fail after about %d starts",
-				f.Keyspace, f.Group, value(x), l.limit)
-			d.add(f.with(advice.BringBack(e.silentOf(e.members(f.Group))...).As(l.try)))
+			reported[group] = true
+			d.add(Finding{
+				Severity: Warning, Node: node, remedy: advice.BringBack(e.silentOf(e.group(group).Members)...).As(l.try),
+				What:    fmt.Sprintf("nodes have restarted %.0f times while a member was away; calls may fail after about %d starts", value(x), l.limit),
+				general: fmt.Sprintf("nodes have restarted many times while a member was away; calls may fail after about %d starts", l.limit),
+			}.about(e.GroupName(Label(x, "keyspace"), group)))
 		}
 	}
 }

@@ -28,17 +28,12 @@ func dataInMemory(n clusterstate.Node, say sayFunc) {
 
 // quota adds a finding for a keyspace that is full or nearly full.
 func (d *Diagnosis) quota(k clusterstate.Keyspace) {
-	var total uint64
-	for _, g := range k.Groups {
-		if size := g.Size(); size != nil {
-			total += *size
-		}
-	}
+	total := k.Size()
 	if k.Quota == 0 || float64(total) < nearQuota*float64(k.Quota) {
 		return
 	}
 	state := "is nearly full"
-	if total >= k.Quota {
+	if k.Full() {
 		state = "is full and rejects new data"
 	}
 	d.add(Finding{

@@ -9,11 +9,14 @@ import (
 	"github.com/dialkv/dialkv/internal/text/format"
 )
 
-// The free shares of a disk below which there is a warning and a fault.
-const littleDisk, noDisk = 0.10, 0.03
+// noDisk is the free share of a disk below which there is a fault.
+const noDisk = 0.03
 
-// diskSpace calls say with the findings about the free space of a node. m may be nil.
-func diskSpace(n clusterstate.Node, m Metrics, say sayFunc) {
+// diskSpace adds the findings about the free space of a node. m may be nil.
+func (d *Diagnosis) diskSpace(n clusterstate.Node, m Metrics) {
+	say := func(severity, what string, try advice.Advice) {
+		d.add(Finding{Severity: severity, Node: n.ID, What: what, stage: ofHardware, remedy: try})
+	}
 	disk := n.Status.GetDisk()
 	size, free := float64(disk.GetSize()), float64(disk.GetFree())
 	if disk == nil && n.Status != nil { // releases up to 985fcee3 show their disks only in the metrics
@@ -30,7 +33,7 @@ func diskSpace(n clusterstate.Node, m Metrics, say sayFunc) {
 	case disk.GetFree() < disk.GetReserve():
 		say(Warning, fmt.Sprintf("the disk of %s has %s left, and the node may need %s for its logs and compactions",
 			n.ID, format.Bytes(disk.GetFree()), format.Bytes(disk.GetReserve())), try)
-	case free/size < littleDisk:
+	case free/size < clusterstate.LittleDisk:
 		say(Warning, left, try)
 	}
 	if stopped := len(disk.GetStoppedCopies()); stopped > 0 {

@@ -6,46 +6,55 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
-// stalls adds the findings of a node's disk, commits and replication that make no progress. It returns the groups
-// whose replication is stuck. m may be nil.
-func (d *Diagnosis) stalls(e Examination, n clusterstate.Node, m Metrics) (groups []string) {
+// stalls adds the findings of a node's disk, commits and replication that make no progress. m may be nil.
+func (d *Diagnosis) stalls(e Examination, n clusterstate.Node, m Metrics) {
 	if stalled := diskStall(n); stalled > stuckDisk {
 		d.add(Finding{
 			Severity: Fault, Node: n.ID, What: fmt.Sprintf("the disk of %s has finished no write for %s", n.ID, format.Duration(stalled)),
-			Try: "check the disk and the kernel log of " + n.ID,
+			stage: ofHardware, cause: &cause{name: "the disk of " + n.ID, breaks: []part{machineOf(n.ID)}},
+			remedy: advice.Text("check the disk and the kernel log of " + n.ID),
 		})
 	}
 	for _, r := range stalledReplicas(n, m) {
-		add := func(what string, stalledNs int64, try string) {
-			d.add(Finding{
-				Severity: Fault, Node: n.ID, Keyspace: r.Keyspace, Group: r.Group, general: what, Try: try,
-				What: fmt.Sprintf("%s group %s: %s: no progress for %s", r.Keyspace, r.Group, what, format.Duration(time.Duration(stalledNs))),
-			})
-		}
+		group := e.GroupName(r.Keyspace, r.Group)
 		peers := slices.Sorted(maps.Keys(r.Stalls.PeerNs))
 		if commitsNothing(r) {
-			add("the leader "+n.ID+" commits nothing", r.Stalls.CommitNs, e.stallAdvice(n.ID, peers...))
+			what := "the leader " + n.ID + " commits nothing"
+			d.add(Finding{
+				Severity: Fault, Node: n.ID, What: what + ": no progress for " + format.Duration(time.Duration(r.Stalls.CommitNs)), general: what,
+				stage: ofCommits, needs: []need{needMajority(n.ID, votersOf(r))}, remedy: stallAdvice(n.ID, peers...),
+				cause: &cause{name: "the stuck commits", breaks: []part{serviceOf(n.ID)}},
+			}.about(group))
 		}
 		for _, peer := range peers {
-			if time.Duration(r.Stalls.PeerNs[peer]) <= longStalled {
-				continue
+			if time.Duration(r.Stalls.PeerNs[peer]) > longStalled {
+				d.add(replicationFinding(n.ID, peer, r).about(group))
 			}
-			from, to, caution := n.ID, peer, ""
-			if r.Mode == store.AP.String() {
-				from, to, caution = peer, n.ID, "; keep the data of "+peer+", which may be the only copy"
-			}
-			what := fmt.Sprintf("replication from %s to %s is stuck, although they are connected", from, to)
-			add(what, r.Stalls.PeerNs[peer], e.stallAdvice(from, to)+caution)
-			groups = append(groups, r.Group)
 		}
 	}
-	return groups
+}
+
+// replicationFinding returns the finding of a node's replica whose replication with a peer is stuck.
+func replicationFinding(node, peer string, r *kvpb.ReplicaStatus) Finding {
+	from, to, caution := node, peer, ""
+	if r.Mode == store.AP.String() {
+		from, to, caution = peer, node, "; keep the data of "+peer+", which may be the only copy"
+	}
+	return Finding{
+		Severity: Fault, Node: node, general: "replication is stuck between nodes that are connected",
+		What: fmt.Sprintf("replication from %s to %s is stuck, although they are connected: no progress for %s",
+			from, to, format.Duration(time.Duration(r.Stalls.PeerNs[peer]))),
+		stage: ofReplication, needs: []need{needContact(node, []string{peer}, 0)},
+		cause:  &cause{name: "the stuck replication", breaks: []part{linkOf(node, peer)}},
+		remedy: advice.Format("%v%s", stallAdvice(from, to), caution),
+	}
 }
 
 // stalledReplicas returns the replicas of a node that report stalls. Release c7b9f921 has them only in its metrics,
@@ -64,18 +73,12 @@ func stalledReplicas(n clusterstate.Node, m Metrics) []*kvpb.ReplicaStatus {
 	return replicas
 }
 
-// stallAdvice returns what to check if the writes of a node do not reach some others. It names a stuck disk if one of
-// these nodes has one, and otherwise the link.
-func (e Examination) stallAdvice(from string, to ...string) string {
-	for _, n := range e.Nodes {
-		if (n.ID == from || slices.Contains(to, n.ID)) && diskStall(n) > stuckDisk {
-			return "check the disk of " + n.ID + ", which is stuck"
-		}
-	}
+// stallAdvice returns what to check if the writes of a node do not reach some others, and no finding explains it.
+func stallAdvice(from string, to ...string) advice.Advice {
 	if len(to) == 0 {
-		return "check the links, the disk and the log of " + from
+		return advice.Text("the cause is not known; check the links, the disk and the log of " + from)
 	}
-	return fmt.Sprintf("check that large packets pass from %s to %s (MTU), then the disk and the log of %[2]s", from, firstNames(to))
+	return advice.Format("the cause is not known; check the link from %s to %s (delay, loss, MTU), then the disk and the log of %[2]s", from, firstNames(to))
 }
 
 // diskStall returns how long the disk of a node has finished no pending write.

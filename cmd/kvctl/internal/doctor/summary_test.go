@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor/doctortest"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
 // withDeadNodes returns a cluster with ten cp groups and ten ap groups, in which the last nodes are down.
@@ -23,7 +24,8 @@ func withDeadNodes(t *testing.T, dead int) doctor.Examination {
 			e.Nodes[n].State, e.Nodes[n].Status = "down", nil
 		}
 		if dead > 1 {
-			g.Leader, e.Nodes[0].State = "", clusterstate.NoQuorum
+			g.Leader, e.Nodes[0].State, e.Nodes[0].Reasons = "", clusterstate.NoQuorum, []string{"a"}
+			e.Nodes[0].Status.Replicas = []*kvpb.ReplicaStatus{{Group: "2/0", Mode: "cp", Members: g.Members}}
 		}
 		k.Groups = nil
 		for shard := range 10 {
@@ -47,7 +49,7 @@ func outline(d doctor.Diagnosis) string {
 		lines = append(lines, subject)
 		for _, f := range p.Effects {
 			subject, _, _ := strings.Cut(f.What, ":")
-			lines = append(lines, fmt.Sprintf("%v %s", f.CausedBy, subject))
+			lines = append(lines, fmt.Sprintf("%v %s", f.ExplainedBy, subject))
 		}
 	}
 	return strings.Join(lines, "; ")
@@ -67,7 +69,7 @@ func TestDeadNodeIsOneProblemWithEffects(t *testing.T) {
 }
 
 func TestLostMajorityIsAnEffectOfAllDeadNodes(t *testing.T) {
-	want := "n2 is down; n3 is down; [n2 n3] n1 has lost its quorum; [n2 n3] 10 groups of orders; [n2 n3] 10 groups of carts"
+	want := "n2 and n3 are down; [n2 n3] n1 has lost its quorum (a); [n2 n3] 10 groups of orders; [n2 n3] 10 groups of carts"
 	if got := outline(doctor.Diagnose(withDeadNodes(t, 2))); got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
@@ -82,7 +84,7 @@ func TestSameFindingOfManyGroupsIsOneProblem(t *testing.T) {
 func TestNodeWithManyReasonsNamesAFew(t *testing.T) {
 	e := doctortest.Healthy(t)
 	e.Nodes[0].State, e.Nodes[0].Reasons = clusterstate.NoQuorum, strings.Fields("a b c d e")
-	if got := doctor.Diagnose(e).Findings[0].What; got != "n1 has lost its quorum: a; b; and 3 more" {
+	if got := doctor.Diagnose(e).Findings[0].What; got != "n1 has lost its quorum (a; b; and 3 more)" {
 		t.Error(got)
 	}
 }

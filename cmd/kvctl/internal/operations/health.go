@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,7 +15,6 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/top"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
-	"github.com/dialkv/dialkv/internal/text/format"
 )
 
 // doctorTries is how often doctor asks a live node for its status. A saturated link delays new connections.
@@ -27,13 +25,13 @@ func (cs *Commands) Doctor() *cobra.Command {
 	return &cobra.Command{
 		Use: "doctor", Short: "find the problems of a cluster, and what to try", Args: cli.RangeArgs(0, 0),
 		Long: `doctor checks every node and the links between them, and prints each problem with what to try.
-The effects of a failed node are listed below it.
-With -o json each effect on a group is a finding with the field caused_by, and each finding
-has its advice as steps for a program.
+Injected faults come first, and the effects of a problem are listed below it. Follow the advice
+from the top. With -o json each effect is a finding after its cause, and each finding has its
+advice as steps for a program.
 
 A fault means that the cluster cannot serve everything it should, or has lost a copy of data;
-the exit status is then 7. Warnings do not change the exit status. For nodes that publish
-metrics (--admin), doctor also checks the disk and the number of rejected requests.`,
+the exit status is then 7. Warnings do not change the exit status. doctor also lists what it
+could not check, such as the load of a node that publishes no metrics (--admin).`,
 		Example: `  kvctl doctor
   kvctl doctor -o json
   kvctl doctor --seeds 10.0.0.1:7400`,
@@ -47,7 +45,7 @@ metrics (--admin), doctor also checks the disk and the number of rejected reques
 			}
 			found.CheckLinks(ctx, c)
 			d := doctor.Diagnose(found)
-			if err := cs.ui.Show(d, func() { cs.diagnosisTable(d) }); err != nil || d.Healthy {
+			if err := cs.ui.Show(d, func() { d.Print(cs.ui) }); err != nil || d.Healthy {
 				return err
 			}
 			return cli.ErrFailed
@@ -68,51 +66,6 @@ func examine(ctx context.Context, c localcluster.Cluster) (doctor.Examination, e
 		e.InProcess = true
 	}
 	return e, nil
-}
-
-func (cs *Commands) diagnosisTable(d doctor.Diagnosis) {
-	count, effects := map[string]int{}, 0
-	for _, p := range d.Problems() {
-		count[p.Severity]++
-		effects += len(p.Effects)
-		fmt.Fprintf(cs.ui.Out, "%s %s\n  try: %s\n", cs.severityMark(p.Severity), cli.EscapeFor(cs.ui.Out, p.What), p.Try)
-		cs.effects(p)
-	}
-	if len(d.Unseen) > 0 {
-		fmt.Fprintf(cs.ui.Out, "the metrics of %s could not be read\n", format.List(d.Unseen))
-	}
-	looked := fmt.Sprintf("cluster %s: %s, %s", d.Name, format.Count(d.Nodes, "node"), format.Count(d.Groups, "group"))
-	switch faults, warnings := count[doctor.Fault], count[doctor.Warning]; {
-	case faults == 0 && warnings == 0:
-		fmt.Fprintf(cs.ui.Out, "%s %s, nothing is wrong\n", cs.ui.Green("✓"), looked)
-	case effects > 0:
-		fmt.Fprintf(cs.ui.Out, "%s; %s with %s, %s\n", looked, format.Count(faults, "fault"), format.Count(effects, "effect"), format.Count(warnings, "other warning"))
-	default:
-		fmt.Fprintf(cs.ui.Out, "%s; %s, %s\n", looked, format.Count(faults, "fault"), format.Count(warnings, "warning"))
-	}
-}
-
-// effects prints what follows from a problem. Only a fault has its own advice, for the case that the
-// cause cannot be removed.
-func (cs *Commands) effects(p doctor.Problem) {
-	var causes []string
-	for _, f := range p.Effects {
-		if !slices.Equal(causes, f.CausedBy) {
-			causes = f.CausedBy
-			fmt.Fprintf(cs.ui.Out, "  because of %s:\n", format.List(causes))
-		}
-		fmt.Fprintf(cs.ui.Out, "    %s %s\n", cs.severityMark(f.Severity), cli.EscapeFor(cs.ui.Out, f.What))
-		if f.Severity == doctor.Fault {
-			fmt.Fprintf(cs.ui.Out, "      try: %s\n", f.Try)
-		}
-	}
-}
-
-func (cs *Commands) severityMark(severity string) string {
-	if severity == doctor.Warning {
-		return "!"
-	}
-	return cs.ui.Red("✗")
 }
 
 // Top returns the command kvctl top.

@@ -86,7 +86,7 @@ func (cs *Commands) start(ctx context.Context, name string, cfg localcluster.Sta
 	}
 	return cs.ui.Show(status, func() {
 		fmt.Fprintf(cs.ui.Out, "%s cluster %s: %s in %s\n", cs.ui.Green("✓"), cfg.Name, format.Count(len(status.Nodes), "node"), format.Duration(time.Since(began)))
-		cs.nodeTable(status.Nodes, true)
+		cs.nodeTable(status.State, true)
 		cs.printConnect(status.Connect)
 	})
 }

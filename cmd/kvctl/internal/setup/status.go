@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,8 +12,8 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/backup"
-	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -35,7 +34,7 @@ func (cs *Commands) Status(use string) *cobra.Command {
 				return err
 			}
 			return cs.ui.Show(status, func() {
-				cs.statusTable(status.State, injectedFaults(ctx, c, status.Nodes))
+				cs.statusTable(status.State, injectedFaults(ctx, c, status.State))
 				cs.printConnect(status.Connect)
 			})
 		}),
@@ -53,22 +52,18 @@ func (cs *Commands) NodeList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return cs.ui.Show(map[string]any{"nodes": status.Nodes}, func() { cs.nodeTable(status.Nodes, true) })
+			return cs.ui.Show(map[string]any{"nodes": status.Nodes}, func() { cs.nodeTable(status, true) })
 		}),
 	}
 }
 
 func (cs *Commands) statusTable(s clusterstate.State, faults []string) {
 	fmt.Fprintf(cs.ui.Out, "cluster %s\n", s.Name)
-	cs.nodeTable(s.Nodes, false)
-	for _, n := range s.Nodes {
-		for _, reason := range n.Reasons {
-			fmt.Fprintln(cs.ui.Out, cli.Wrap(n.ID+": ", reason, 100))
-		}
-	}
 	if len(faults) > 0 {
 		fmt.Fprintln(cs.ui.Out, cli.Wrap("injected faults: ", strings.Join(faults, " ")+" To remove them: kvctl net heal", 100))
 	}
+	cs.nodeTable(s, false)
+	cs.reasons(s)
 	if s.Upgrading {
 		fmt.Fprintf(cs.ui.Out, "the upgrade is not finished (cluster version %d); ", s.ClusterVersion)
 		fmt.Fprintln(cs.ui.Out, "when all nodes run this release: kvctl cluster upgrade")
@@ -76,42 +71,77 @@ func (cs *Commands) statusTable(s clusterstate.State, faults []string) {
 	if s.Balancing != (clusterstate.Balancing{}) {
 		fmt.Fprintln(cs.ui.Out, describeBalancing(s.Balancing))
 	}
-	if len(s.Keyspaces) == 0 {
-		if answered := func(n clusterstate.Node) bool {
-			return n.State == "ready" || n.State == "starting" || n.State == clusterstate.NoQuorum
-		}; !slices.ContainsFunc(s.Nodes, answered) {
-			fmt.Fprintln(cs.ui.Out, "no node responds, so the keyspaces are not known")
-			return
-		}
+	switch {
+	case !s.KnowsKeyspaces():
+		fmt.Fprintln(cs.ui.Out, "no node reports the catalog, so the keyspaces are not known")
+	case len(s.Keyspaces) == 0:
 		fmt.Fprintln(cs.ui.Out, "no keyspaces")
-		return
+	default:
+		cs.groupTable(s)
+		cs.losses(s)
+		cs.keyspaceNotes(s.Keyspaces)
 	}
+}
+
+// reasons prints why nodes are not ready, and their warnings. Nodes that report the same share a line.
+func (cs *Commands) reasons(s clusterstate.State) {
+	var reasons []string
+	nodes := make(map[string][]string) // by reason
+	for _, n := range s.Nodes {
+		for _, reason := range s.Condense(n.Reasons) {
+			if nodes[reason] == nil {
+				reasons = append(reasons, reason)
+			}
+			nodes[reason] = append(nodes[reason], n.ID)
+		}
+	}
+	for _, reason := range reasons {
+		fmt.Fprintln(cs.ui.Out, cli.Wrap(strings.Join(nodes[reason], ", ")+": ", reason, 100))
+	}
+}
+
+// unknown is the cell of a value that no node has reported.
+const unknown = "?"
+
+func (cs *Commands) groupTable(s clusterstate.State) {
 	rows := [][]string{{"KEYSPACE", "MODE", "GROUP", "LEADER", "TERM", "REPLICAS"}}
 	for _, k := range s.Keyspaces {
+		name := k.Name
+		if k.Full() {
+			name += " (full)"
+		}
 		for _, g := range k.Groups {
-			rows = append(rows, []string{
-				k.Name, k.Mode, g.ID, format.Dash(g.Leader), format.NumberOrDash(g.Term), replicaList(g),
-			})
+			leader := format.Dash(g.Leader)
+			if k.Mode == store.CP.String() && g.Leader == "" && s.MayServe(g.Members) {
+				leader = unknown
+			}
+			rows = append(rows, []string{name, k.Mode, g.ID, leader, format.NumberOrDash(g.Term), replicaList(g)})
 		}
 	}
 	cs.ui.Table(rows)
-	cs.losses(s.Keyspaces)
-	for _, k := range s.Keyspaces {
-		if backup.IsMigration(k.Name) {
+}
+
+// keyspaceNotes prints a line for each keyspace that does not serve everything.
+func (cs *Commands) keyspaceNotes(keyspaces []clusterstate.Keyspace) {
+	for _, k := range keyspaces {
+		switch lost := k.LostGroups(); {
+		case backup.IsMigration(k.Name):
 			fmt.Fprintf(cs.ui.Out, "%s is the copy that kvctl keyspace alter is filling; deleting it aborts the migration\n", k.Name)
-		} else if lost := k.LostGroups(); len(lost) > 0 {
+		case len(lost) > 0:
 			fmt.Fprintf(cs.ui.Out, "%s has %s; bring a member back, or see kvctl keyspace recover --help\n", k.Name, format.Count(len(lost), "lost group"))
+		case k.Full():
+			fmt.Fprintf(cs.ui.Out, "%s has reached its quota of %s, and rejects new data; %v\n", k.Name, format.RoundSize(k.Quota), advice.RaiseQuota(k.Name, k.Size()))
 		}
 	}
 }
 
 // losses prints how many writes the replicas that keep their data in memory lost in restarts.
-func (cs *Commands) losses(keyspaces []clusterstate.Keyspace) {
-	for _, k := range keyspaces {
+func (cs *Commands) losses(s clusterstate.State) {
+	for _, k := range s.Keyspaces {
 		for _, g := range k.Groups {
 			for _, r := range g.Replicas {
 				if r.Lost > 0 {
-					fmt.Fprintf(cs.ui.Out, "%s group %s at %s: lost %s from memory in %s\n", k.Name, g.ID, r.Node,
+					fmt.Fprintf(cs.ui.Out, "%v at %s: lost %s from memory in %s\n", s.GroupName(k.Name, g.ID), r.Node,
 						format.Count(int(r.Lost), "write"), format.Count(int(r.Emptied), "restart"))
 				}
 			}
@@ -140,34 +170,47 @@ func replicaList(g clusterstate.Group) string {
 	return strings.Join(names, ",")
 }
 
-func (cs *Commands) nodeTable(nodes []clusterstate.Node, withReasons bool) {
+func (cs *Commands) nodeTable(s clusterstate.State, withReasons bool) {
 	rows := [][]string{{"NODE", "STATE", "PID", "GRPC", "GROUPS"}}
-	for _, n := range nodes {
-		state := n.State
-		if n.Removal != "" {
-			state += " (" + n.Removal + ")"
-		} else if n.Drained {
-			state += " (drained)"
+	for _, n := range s.Nodes {
+		state, groups, marks := n.State, unknown, nodeMarks(n)
+		if withReasons {
+			marks = append(marks, s.Condense(n.Reasons)...)
 		}
-		if withReasons && len(n.Reasons) > 0 {
-			state += " (" + strings.Join(n.Reasons, ", ") + ")"
+		if len(marks) > 0 {
+			state += " (" + strings.Join(marks, ", ") + ")"
 		}
-		rows = append(rows, []string{n.ID, state, format.NumberOrDash(n.PID), n.GRPC, strconv.Itoa(n.Groups)})
+		if n.KnowsGroups() {
+			groups = strconv.Itoa(n.Groups)
+		}
+		rows = append(rows, []string{n.ID, state, format.NumberOrDash(n.PID), n.GRPC, groups})
 	}
 	cs.ui.Table(rows)
 }
 
-// injectedFaults describes the network faults and clock skews that the responding nodes report.
-func injectedFaults(ctx context.Context, c localcluster.Cluster, nodes []clusterstate.Node) (sentences []string) {
-	var rules []link.Rule
-	for _, n := range slices.DeleteFunc(slices.Clone(nodes), func(n clusterstate.Node) bool { return n.Status == nil }) {
-		f, _ := clusterstate.Faults(ctx, c, n.ID, target.StatusTimeout) // nil if the node allows no faults
-		own, _ := clusterstate.Rules(f)                                 // omits rules of later releases
-		if rules = link.With(rules, own...); f.GetSkewNs() != 0 {
-			sentences = append(sentences, fmt.Sprintf("The clock of %s is off by %v.", n.ID, time.Duration(f.GetSkewNs())))
-		}
+// nodeMarks returns what the state of a node does not show.
+func nodeMarks(n clusterstate.Node) (marks []string) {
+	if n.Removal != "" {
+		marks = append(marks, n.Removal)
+	} else if n.Drained {
+		marks = append(marks, "drained")
 	}
-	return append(link.Sentences(rules, c.Nodes()), sentences...)
+	disk := n.Status.GetDisk()
+	if size, free := float64(disk.GetSize()), float64(disk.GetFree()); free < clusterstate.LittleDisk*size {
+		marks = append(marks, fmt.Sprintf("disk %.1f %% free", 100*free/size))
+	}
+	return marks
+}
+
+// injectedFaults describes the network faults and clock skews that the responding nodes report.
+func injectedFaults(ctx context.Context, c localcluster.Cluster, s clusterstate.State) []string {
+	faults := make([]*kvpb.FaultsResponse, len(s.Nodes))
+	clusterstate.Each(s.Nodes, func(i int, n clusterstate.Node) {
+		if n.Status != nil {
+			faults[i], _ = clusterstate.Faults(ctx, c, n.ID, target.StatusTimeout) // nil if the node allows no faults
+		}
+	})
+	return s.Injected(faults).Sentences
 }
 
 // listedCluster is a row of kvctl cluster list.

@@ -21,6 +21,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/reach"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/oserr"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -35,6 +36,8 @@ type remote struct {
 	conns  map[string]*grpc.ClientConn
 	dialer reach.Dialer
 	stop   context.CancelFunc // stops its probes
+
+	refused sync.Map // by node: whether its last dial was refused; gRPC reports only the text of that error
 }
 
 var _ localcluster.Cluster = (*remote)(nil)
@@ -87,6 +90,7 @@ func (r *remote) dial(addr string, m protocol.Member) (*grpc.ClientConn, error) 
 	expected := protocol.MemberConfig{Expected: func() protocol.Member { return m }}
 	return protocol.DialMember(addr, expected, func(ctx context.Context, addr string) (net.Conn, error) {
 		raw, err := r.dialer.Dial(ctx, m.Node, addr)
+		r.refused.Store(m.Node, oserr.Refused(err))
 		if err != nil || r.tls == nil {
 			return raw, err
 		}

@@ -95,7 +95,9 @@ func Survey(ctx context.Context, c localcluster.Cluster) (clusterstate.State, er
 		for i := range s.Nodes {
 			if n := &s.Nodes[i]; n.State == clusterstate.Unreachable {
 				at, _ := c.Topology.ByName(n.ID)
-				n.GRPC = at.Addr
+				refused, _ := c.refused.Load(n.ID)
+				// If kvctl connects through a seed, a refusal is that of the seed.
+				n.GRPC, n.PortClosed = at.Addr, refused == true && !c.dialer.Forwards()
 			}
 		}
 	default:

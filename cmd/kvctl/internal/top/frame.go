@@ -36,7 +36,8 @@ type nodeLoad struct {
 	Leads   int      `json:"leads"` // of those
 	Work    *work    `json:"work,omitempty"`
 
-	lag uint64 // of its replicas, all together
+	lag         uint64 // of its replicas, all together
+	knowsGroups bool   // otherwise Groups and Leads are not known
 }
 
 type groupLoad struct {
@@ -86,7 +87,7 @@ func Compare(before, now Sight) Frame {
 	}
 	f.addChanges(before, took)
 	for i, n := range now.Nodes {
-		l := nodeLoad{ID: n.ID, State: n.State, Reasons: n.Reasons, Drained: n.Drained, Groups: n.Groups}
+		l := nodeLoad{ID: n.ID, State: n.State, Reasons: n.Reasons, Drained: n.Drained, Groups: n.Groups, knowsGroups: n.KnowsGroups()}
 		if was, m := before.measured(n.ID, n.PID), now.Metrics[i]; was != nil && m != nil && took > 0 {
 			l.Work = workSince(was, m, took)
 		}

@@ -78,7 +78,11 @@ func (f Frame) nodeLines() []Line {
 			colour = red
 		}
 		row := append([]string{n.ID, state}, n.Work.cells()...)
-		rows = append(rows, append(row, strconv.Itoa(n.Leads), strconv.Itoa(n.Groups)))
+		leads, groups := "?", "?"
+		if n.knowsGroups {
+			leads, groups = strconv.Itoa(n.Leads), strconv.Itoa(n.Groups)
+		}
+		rows = append(rows, append(row, leads, groups))
 		colours = append(colours, colour)
 	}
 	return paint(rows, colours)

@@ -166,7 +166,7 @@ func TestEveryRuleIsShownOnce(t *testing.T) {
 	l.Faults[0], l.Faults[1] = &kvpb.FaultsResponse{Rules: rules}, &kvpb.FaultsResponse{Rules: rules}
 	f := Compare(Sight{}, l)
 	text := textOf(f.Lines())
-	if len(f.Links) != 2 || strings.Count(text, "cut") != 1 || strings.Count(text, "injected faults") != 2 || !strings.Contains(text, "n2    n1  loses 5%") {
+	if len(f.Links) != 2 || strings.Count(text, "n2  cut") != 1 || strings.Count(text, "injected faults") != 1 || !strings.Contains(text, "n2    n1  loses 5%") {
 		t.Errorf("%+v\n%s", f.Links, text)
 	}
 }
