@@ -7,24 +7,59 @@ import (
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/epoch"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/linear"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/raise"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
+
+// Linearization returns the order of the key that is the most useful one to display, with the operations that the
+// checker linearizable has judged: if it was claimed for all reads, those of every mode and level. ok is false if
+// the report has no such checker, or the history has no key for it.
+func (rep Report) Linearization(h *history.History) (order Order, ok bool) {
+	res, ok := rep.linearizable()
+	if !ok || len(h.Ops) == 0 {
+		return Order{}, false
+	}
+	h = h.BeforeLiveness()
+	if res.Status != "" {
+		raise.Check(newSuite(h, Options{}).r, guarantee.Linearizable, func(raised *history.History) verdict.Result {
+			h = raised
+			return verdict.Result{}
+		})
+	}
+	keyspace, key, ok := Focus(h, rep)
+	if !ok {
+		return Order{}, false
+	}
+	return OrderOf(h, keyspace, key, res.evidence()), true
+}
+
+func (rep Report) linearizable() (Result, bool) {
+	for _, res := range rep.Checkers {
+		if res.Name == string(guarantee.Linearizable) {
+			return res, true
+		}
+	}
+	return Result{}, false
+}
+
+// evidence returns the operations of the explanation, or else the witness.
+func (res Result) evidence() []int64 {
+	if res.Explanation != nil {
+		return res.Explanation.Ops
+	}
+	return res.Witness
+}
 
 // Focus returns the cp key that is the most useful one to display: the key of linearizable's
 // witness, or else the key with the most operations. ok is false if there are no cp keys.
 func Focus(h *history.History, rep Report) (keyspace, key string, ok bool) {
-	for _, c := range rep.Checkers {
-		if c.Name != "linearizable" || len(c.Witness) == 0 {
-			continue
-		}
-		if c.Explanation != nil {
-			c.Witness = c.Explanation.Ops
-		}
-		for i := range h.Ops {
-			if op := &h.Ops[i]; op.Key != "" && slices.Contains(c.Witness, op.ID) {
-				return op.Keyspace, op.Key, true
-			}
+	res, _ := rep.linearizable()
+	for i := len(h.Ops) - 1; i >= 0; i-- { // the wrong operation is the last one
+		if op := &h.Ops[i]; op.Key != "" && slices.Contains(res.evidence(), op.ID) {
+			return op.Keyspace, op.Key, true
 		}
 	}
 	count := map[record.Ref]int{}
@@ -44,6 +79,13 @@ func Focus(h *history.History, rep Report) (keyspace, key string, ok bool) {
 
 // Order is the longest order of the operations of one key that explains their answers.
 type Order struct {
+	Keyspace, Key string
+	// Verdict is porcupine's on the Shown of All operations of the key. A pass says nothing about the others.
+	Verdict    Verdict
+	Shown, All int
+	// Rows is the number of rows of the page.
+	Rows int
+
 	// Points has possible times at which the operations of the order took effect, by op id.
 	Points map[int64]time.Duration
 	// Lost has the operations that do not fit into the order and began before the first of them was
@@ -58,12 +100,15 @@ type Order struct {
 // violation. Of a key with many operations, only the part around them is searched, or the beginning
 // if there are none. Of a restored keyspace, one timeline is searched.
 func OrderOf(h *history.History, keyspace, key string, witness []int64) Order {
-	epochs := epoch.New(h)
+	epochs, timeline := epoch.New(h), keyspace
 	if timelines, undivided := epochs.Timelines(); undivided == nil {
-		h, keyspace = timelines, epochs.TimelineOf(timelines, keyspace, witness)
+		h, timeline = timelines, epochs.TimelineOf(timelines, keyspace, witness)
 	}
-	p := linear.PictureOf(record.New(h), record.Ref{Keyspace: keyspace, Key: key}, witness)
-	return Order{Points: p.Points, Lost: p.Lost, picture: p}
+	p := linear.PictureOf(record.New(h), record.Ref{Keyspace: timeline, Key: key}, witness)
+	return Order{
+		Keyspace: keyspace, Key: key, Verdict: Verdict(p.Verdict), Shown: p.Shown, All: p.All, Rows: p.Rows,
+		Points: p.Points, Lost: p.Lost, picture: p,
+	}
 }
 
 // WritePage writes porcupine's HTML page of the order.

@@ -276,32 +276,6 @@ func operations(acts []record.Act) []porcupine.Operation {
 	return out
 }
 
-// window returns byCall[from:to] with the writers of all values that it reads, as plain puts. It
-// omits reads that found the key absent, because a delete outside the window could explain them.
-func window(byCall []record.Act, from, to int) []record.Act {
-	need, have := map[string]bool{}, map[string]bool{}
-	var part []record.Act
-	for _, a := range byCall[from:to] {
-		if a.Reads && a.Absent {
-			continue
-		}
-		part = append(part, a)
-		if a.Reads {
-			need[a.Seen] = true
-		}
-		if a.Writes && !a.Deletes {
-			have[a.Value] = true
-		}
-	}
-	for _, a := range byCall {
-		if a.Writes && !a.Deletes && need[a.Value] && !have[a.Value] {
-			a.Reads = false
-			part = append(part, a)
-		}
-	}
-	return part
-}
-
 // shrink removes acts from a history that is not linearizable, as long as the rest is not
 // linearizable either. The rest always has all writers of every value that it reads and, if it has a
 // read of absence, all deletes. Otherwise what was removed could explain it.

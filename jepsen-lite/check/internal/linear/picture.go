@@ -11,52 +11,79 @@ import (
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
-
-// pictureOps is the largest number of operations in a Picture.
-const pictureOps = 120
 
 // Picture is the longest order of the operations of one key that explains their answers.
 type Picture struct {
 	Points map[int64]time.Duration // by op id: a time at which the operation may have taken effect
 	Lost   []int64                 // the first operations that do not fit into the order
 
+	Verdict    verdict.Verdict // porcupine's, on the operations that are shown
+	Shown, All int             // numbers of operations
+	Rows       int             // of porcupine's page
+
 	model porcupine.Model
 	info  porcupine.LinearizationInfo
 }
 
 // PictureOf searches for the longest order for up to two seconds. Of a key with more than pictureOps
-// acts, it searches only those around the witness.
+// acts, it searches only an excerpt.
 func PictureOf(r *record.Record, k record.Ref, witness []int64) Picture {
-	acts := slices.Clone(r.ActsOf(k))
-	if !hasIncr(acts) {
-		acts = prune(acts)
-	}
-	if len(acts) > pictureOps {
-		slices.SortFunc(acts, func(a, b record.Act) int { return int(a.Call - b.Call) })
-		at := slices.IndexFunc(acts, func(a record.Act) bool { return slices.Contains(witness, a.Op.ID) })
-		from := max(0, min(at-pictureOps/4, len(acts)-pictureOps))
-		acts = window(acts, from, from+pictureOps)
-	}
+	all := sortedActs(r, k)
+	acts := excerpt(all, witness)
+	p := Picture{model: described(), Shown: len(acts), All: len(all)}
 	ops := operations(acts)
 	end := r.History.Position(r.History.NumEvents()-1).Seq + 1
 	for i := range ops {
 		op := acts[i].Op
-		ops[i].Return = min(ops[i].Return, end)
+		ops[i].Return = max(ops[i].Call, min(ops[i].Return, end))
 		ops[i].Metadata = html.EscapeString(fmt.Sprintf("op %d, session %s at %s, %s, called %s", op.ID, show.Text(op.Session), show.Text(op.Node), op.Outcome, show.Time(op.Start)))
 	}
-	p := Picture{model: described()}
-	_, p.info = porcupine.CheckOperationsVerbose(p.model, ops, 2*time.Second)
+	p.Rows = assignRows(ops)
+	var result porcupine.CheckResult
+	result, p.info = porcupine.CheckOperationsVerbose(p.model, ops, 2*time.Second)
+	p.Verdict = verdicts[result]
 	p.place(acts)
 	return p
 }
 
-// described returns the model with descriptions of operations and states. They are escaped, because
-// porcupine inserts them into its HTML page unchanged.
+var verdicts = map[porcupine.CheckResult]verdict.Verdict{
+	porcupine.Ok: verdict.Pass, porcupine.Illegal: verdict.Fail, porcupine.Unknown: verdict.Unknown,
+}
+
+// assignRows puts each operation into the first row that is free, and returns the number of rows. Porcupine
+// would draw a row for every client number up to the largest. ops is sorted by Call.
+func assignRows(ops []porcupine.Operation) int {
+	var busyUntil []int64
+	for i := range ops {
+		op := &ops[i]
+		op.ClientId = slices.IndexFunc(busyUntil, func(until int64) bool { return until < op.Call })
+		if op.ClientId < 0 {
+			op.ClientId = len(busyUntil)
+			busyUntil = append(busyUntil, 0)
+		}
+		busyUntil[op.ClientId] = op.Return
+	}
+	return len(busyUntil)
+}
+
+// described returns the model with descriptions of operations and states. Those for tooltips are escaped,
+// because porcupine inserts them as HTML.
 func described() porcupine.Model {
 	m := model
-	m.DescribeOperation = func(input, _ any) string { return html.EscapeString(input.(*record.Act).Describe()) }
+	m.DescribeOperation = func(input, _ any) string {
+		a := input.(*record.Act)
+		text := a.Describe()
+		if !a.Sure {
+			text += " (maybe)"
+		}
+		if record.Initial(a.Op) {
+			return "initially: " + text
+		}
+		return fmt.Sprintf("c%d: %s", a.Op.Process, text)
+	}
 	m.DescribeState = func(state any) string {
 		if s := state.(record.Register); s.Present {
 			return html.EscapeString(show.Text(s.Value))
