@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
@@ -93,3 +94,30 @@ func describeOutcome(op *history.Op) string {
 }
 
 func valueText(s string) string { return cmp.Or(shorten(s, 60), "nothing") }
+
+// describeCaller names the client of an operation, and the node that it called.
+func describeCaller(op *history.Op) string {
+	name := fmt.Sprintf("client %d", op.Process)
+	if op.Node != "" {
+		name += " → " + shorten(op.Node, 40)
+	}
+	return name
+}
+
+// describeTimes describes when an operation was called and answered.
+func describeTimes(op *history.Op) string {
+	if op.End == history.Open {
+		return at(op.Start) + " and got no response"
+	}
+	return fmt.Sprintf("%s to %s", at(op.Start), at(op.Stop))
+}
+
+// at formats a time of the run.
+func at(t time.Duration) string { return fmt.Sprintf("%.3f s", t.Seconds()) }
+
+func shorten(s string, most int) string {
+	if cut := fmt.Sprintf("%.*s", most, s); cut != s {
+		return cut + "…"
+	}
+	return s
+}

@@ -19,15 +19,39 @@ const (
 	nodeHeight   = 48.0
 	boxHeight    = 48.0
 	eventGap     = 28.0
-	maxFaults    = 3
+	drawnFaults  = 3
 	valueColours = 8 // page.css defines them
 )
+
+// event is a line of the history, or the moment after it.
+type event struct {
+	seq   int64
+	after bool
+}
+
+func lineAt(seq int64) event { return event{seq: seq} }
+
+func compareEvents(a, b event) int {
+	if a.seq != b.seq || a.after == b.after {
+		return cmp.Compare(a.seq, b.seq)
+	}
+	if a.after {
+		return 1
+	}
+	return -1
+}
+
+// faultSpan is a fault with the events between which it was in force.
+type faultSpan struct {
+	history.Window
+	since, until event
+}
 
 // diagram is a space-time diagram in the style of the lessons. Each operation is a box on the lane of its client, with
 // arrows to and from its node. Events are in their order, but not to scale.
 type diagram struct {
 	drawing
-	x       map[int64]float64 // by seq
+	x       map[event]float64
 	clients []int
 	nodes   []string
 	colours map[keyValue]int
@@ -55,8 +79,8 @@ func newDiagram(h *history.History, e *check.Explanation) drawing {
 	return d.drawing
 }
 
-// faultsAround returns the last faults that overlap the operations.
-func faultsAround(h *history.History, boxes []box) (faults []history.Window) {
+// faultsAround returns the last faults that were in force during the operations or between them.
+func faultsAround(h *history.History, boxes []box) (faults []faultSpan) {
 	var end int64
 	for _, b := range boxes {
 		if end = max(end, b.op.Begin); b.op.End != history.Open {
@@ -64,35 +88,35 @@ func faultsAround(h *history.History, boxes []box) (faults []history.Window) {
 		}
 	}
 	for _, w := range h.Faults {
-		if w.Begin < end && w.End > boxes[0].op.Begin {
-			faults = append(faults, w)
+		if p := h.InForce(w); p.Since.Seq < end && p.Until.Seq >= boxes[0].op.Begin {
+			faults = append(faults, faultSpan{w, event{p.Since.Seq, true}, event{p.Until.Seq, true}})
 		}
 	}
-	return faults[max(0, len(faults)-maxFaults):]
+	return faults[max(0, len(faults)-drawnFaults):]
 }
 
 // placeEvents gives each beginning and end an x coordinate, so that all texts fit.
-func (d *diagram) placeEvents(boxes []box, faults []history.Window) {
+func (d *diagram) placeEvents(boxes []box, faults []faultSpan) {
 	type span struct {
-		end   int64
+		end   event
 		width float64
 	}
-	spans := map[int64]span{}
-	d.x = map[int64]float64{history.Open: 0}
+	spans := map[event]span{}
+	d.x = map[event]float64{lineAt(history.Open): 0}
 	for _, b := range boxes {
-		spans[b.op.Begin] = span{b.op.End, b.width()}
+		spans[lineAt(b.op.Begin)] = span{lineAt(b.op.End), b.width()}
 	}
 	for _, w := range faults {
-		spans[w.Begin] = span{w.End, 7.5 * float64(len(faultName(w)))}
+		spans[w.since] = span{w.until, 7.5 * float64(len(faultName(w)))}
 	}
 	for begin, s := range spans {
 		d.x[begin], d.x[s.end] = 0, 0
 	}
 	x := laneStart
-	for _, seq := range slices.Sorted(maps.Keys(d.x)) {
-		x = max(x+eventGap, d.x[seq])
-		d.x[seq] = x
-		if s, begins := spans[seq]; begins {
+	for _, e := range slices.SortedFunc(maps.Keys(d.x), compareEvents) {
+		x = max(x+eventGap, d.x[e])
+		d.x[e] = x
+		if s, begins := spans[e]; begins {
 			d.x[s.end] = max(d.x[s.end], x+s.width)
 		}
 	}
@@ -102,14 +126,14 @@ func (d *diagram) placeEvents(boxes []box, faults []history.Window) {
 func nodeOf(op *history.Op) string { return cmp.Or(op.ServedBy, op.Node) }
 
 // sideOf returns the index of the side of a partition that has the node, or -1.
-func sideOf(w history.Window, node string) int {
+func sideOf(w faultSpan, node string) int {
 	return slices.IndexFunc(strings.Split(w.Detail, "|"), func(side string) bool {
 		side, _, _ = strings.Cut(side, " around ") // a bridge is on no side
 		return slices.Contains(strings.Fields(strings.ReplaceAll(side, ",", " ")), node)
 	})
 }
 
-func (d *diagram) addLanes(boxes []box, faults []history.Window) {
+func (d *diagram) addLanes(boxes []box, faults []faultSpan) {
 	for _, b := range boxes {
 		if !slices.Contains(d.clients, b.op.Process) {
 			d.clients = append(d.clients, b.op.Process)
@@ -150,20 +174,20 @@ func (d *diagram) nodeY(node string) float64 {
 	return d.nodesTop() + nodeHeight*(float64(slices.Index(d.nodes, node))+0.5)
 }
 
-func faultName(w history.Window) string {
+func faultName(w faultSpan) string {
 	return shorten(w.Fault+" "+strings.NewReplacer("|", " | ", ",", " ").Replace(w.Detail), 40)
 }
 
 // addFault shades the nodes during a fault, and draws a jagged line between the sides of a partition.
-func (d *diagram) addFault(w history.Window) {
-	from, to, height := d.x[w.Begin], d.x[w.End], nodeHeight*float64(len(d.nodes))
-	d.Bands = append(d.Bands, band{X: from, Y: d.nodesTop(), W: to - from, H: height, Title: window(w)})
+func (d *diagram) addFault(w faultSpan) {
+	from, to, height := d.x[w.since], d.x[w.until], nodeHeight*float64(len(d.nodes))
+	d.Bands = append(d.Bands, band{X: from, Y: d.nodesTop(), W: to - from, H: height, Title: faultName(w)})
 	d.Labels = append(d.Labels, label{X: from + 5, Y: 20, Anchor: "start", Class: "alarm", Text: faultName(w)})
-	d.Marks = append(d.Marks, mark{"cut dashed", fmt.Sprintf("M%.1f 8V%.1f", from, d.nodesTop()+height), window(w)})
+	d.Marks = append(d.Marks, mark{"cut dashed", fmt.Sprintf("M%.1f 8V%.1f", from, d.nodesTop()+height), faultName(w)})
 	for i := 1; i < len(d.nodes); i++ {
 		if a, b := sideOf(w, d.nodes[i-1]), sideOf(w, d.nodes[i]); a != b && min(a, b) >= 0 {
 			path := fmt.Sprintf("M%.1f %.1f", from, d.nodeY(d.nodes[i])-nodeHeight/2+2) + strings.Repeat("l5 -4l5 4", int(to-from)/10)
-			d.Marks = append(d.Marks, mark{"cut", path, window(w)})
+			d.Marks = append(d.Marks, mark{"cut", path, faultName(w)})
 		}
 	}
 }
@@ -174,7 +198,7 @@ func (d *diagram) addMessages(b box) {
 	if node == "" {
 		return
 	}
-	from, to, top, y := d.x[b.op.Begin], d.x[b.op.End], d.clientY(b.op.Process)+boxHeight/2, d.nodeY(node)
+	from, to, top, y := d.x[lineAt(b.op.Begin)], d.x[lineAt(b.op.End)], d.clientY(b.op.Process)+boxHeight/2, d.nodeY(node)
 	d.Marks = append(d.Marks, mark{"message", arrow(from+6, top, from+18, y), "request"})
 	if !b.op.Unclear() {
 		d.Marks = append(d.Marks, mark{"message", arrow(to-18, y, to-6, top), "response"})
@@ -185,7 +209,7 @@ func (d *diagram) addMessages(b box) {
 }
 
 func (d *diagram) addBox(b box, e *check.Explanation) {
-	from, to, y, class := d.x[b.op.Begin], d.x[b.op.End], d.clientY(b.op.Process), "box"
+	from, to, y, class := d.x[lineAt(b.op.Begin)], d.x[lineAt(b.op.End)], d.clientY(b.op.Process), "box"
 	middle := (from + to) / 2
 	if b.op.Unclear() {
 		class += " dashed"

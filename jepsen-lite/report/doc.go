@@ -2,10 +2,13 @@
 // data: results.json for programs, junit.xml for build servers, and journal.json for tools that
 // read the journals of the Chaos Toolkit.
 //
-// The page consists of drawings and tables. newTimeline, newDiagram, plots and staleness return
-// drawings as data, in their own coordinates. One template converts them to SVG.
+// The page has the verdict with its counterexample, a picture of the run, a table for each partition,
+// Porcupine's view of one key, and folded details. Go prepares each part as data, and an HTML file
+// formats it. Package check computes the figures. newDiagram, plots and staleness return drawings in
+// their own coordinates, which drawing.html converts to SVG.
 //
 // A report is written for every verdict and even for an empty history, because a run that went
 // wrong needs an explanation most. All client data is escaped. The page loads nothing and runs no
-// script except porcupine's, which its content security policy allows by hash.
+// script outside the sandboxed frame of Porcupine's view, whose scripts its content security policy
+// allows by hash.
 package report

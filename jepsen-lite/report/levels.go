@@ -2,7 +2,6 @@ package report
 
 import (
 	"bytes"
-	_ "embed"
 	"errors"
 	"fmt"
 	"html/template"
@@ -13,10 +12,7 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/tradeoff"
 )
 
-//go:embed levels.html
-var levelsText string
-
-// levelsView is the data of the template "levels".
+// levelsView is the data of levels.html.
 type levelsView struct {
 	*tradeoff.Table
 	Style    template.CSS
@@ -56,7 +52,7 @@ func WriteLevels(dir string, t *tradeoff.Table) (err error) {
 	}
 	page := func() ([]byte, error) {
 		var out bytes.Buffer
-		err := pageTemplate.ExecuteTemplate(&out, "levels", v)
+		err := templates.ExecuteTemplate(&out, "levels.html", v)
 		return out.Bytes(), err
 	}
 	return errors.Join(err, writePart(dir, "levels.json", func() ([]byte, error) { return indented(t) }), writePart(dir, "levels.html", page))

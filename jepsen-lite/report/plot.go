@@ -28,16 +28,12 @@ type line struct {
 
 // bucket counts the calls that began in one part of the time.
 type bucket struct {
-	outcomes      check.Outcomes
-	served, asked [2]int // reads, writes
-	took          []time.Duration
+	outcomes check.Outcomes
+	took     []time.Duration
 }
 
-// plots returns the plots of latency, rate and availability over time, with the faults shaded.
-func plots(h *history.History) []drawing {
-	if len(h.Ops) == 0 {
-		return nil
-	}
+// plots returns the plots of latency and rate over time, with the faults shaded.
+func plots(h *history.History, faults []fault) []drawing {
 	end := max(h.Length(), time.Microsecond)
 	x := axis.Scale{To: end.Seconds(), Low: plotLeft, High: plotRight}
 	all := countCalls(h, end)
@@ -60,19 +56,15 @@ func plots(h *history.History) []drawing {
 			return float64(check.Percentile(b.took, p).Microseconds()+1) / 1000
 		})
 	}
-	share := func(kind int) []float64 {
-		return per(func(b bucket) float64 { return 100 * float64(b.served[kind]) / float64(b.asked[kind]) })
-	}
 	return []drawing{
-		plot("Latency of served calls, ms", h, x, logarithmic, []line{
+		plot("Latency of served calls, ms", faults, x, logarithmic, []line{
 			{"c0", "median", latency(50)}, {"c1", "99th percentile", latency(99)}, {"c2", "slowest", latency(100)},
 		}),
-		plot("Calls per second", h, x, fromZero, []line{
+		plot("Calls per second", faults, x, fromZero, []line{
 			{"c0", "ok", rate(func(o check.Outcomes) int { return o.OK })},
 			{"c1", "fail", rate(func(o check.Outcomes) int { return o.Fail })},
 			{"c2", "unknown", rate(func(o check.Outcomes) int { return o.Unknown })},
 		}),
-		plot("Available, %", h, x, percents, []line{{"c0", "reads", share(0)}, {"c1", "writes", share(1)}}),
 	}
 }
 
@@ -82,11 +74,6 @@ func countCalls(h *history.History, end time.Duration) []bucket {
 	for i := range h.Ops {
 		op := &h.Ops[i]
 		b := &all[min(int(float64(op.Start)/float64(end)*buckets), buckets-1)]
-		kind := 0
-		if op.Write() {
-			kind = 1
-		}
-		b.asked[kind]++
 		switch {
 		case op.OK():
 			b.outcomes.OK++
@@ -95,11 +82,8 @@ func countCalls(h *history.History, end time.Duration) []bucket {
 		default:
 			b.outcomes.Unknown++
 		}
-		if check.Served(op) {
-			b.served[kind]++
-			if op.Kind != history.Watch && op.Kind != history.Hold {
-				b.took = append(b.took, max(0, op.Stop-op.Start))
-			}
+		if check.Served(op) && op.Kind != history.Watch && op.Kind != history.Hold {
+			b.took = append(b.took, max(0, op.Stop-op.Start))
 		}
 	}
 	for i := range all {
@@ -118,8 +102,6 @@ func fromZero(lines []line) axis.Scale {
 	_, high := extent(lines)
 	return axis.Scale{To: axis.RoundUp(high)}
 }
-
-func percents([]line) axis.Scale { return axis.Scale{To: 100} }
 
 // extent returns the smallest and the largest of the positive values, or 1 and 1 if there are none.
 func extent(lines []line) (low, high float64) {
@@ -140,11 +122,11 @@ func extent(lines []line) (low, high float64) {
 }
 
 // plot returns a drawing of lines over time.
-func plot(name string, h *history.History, x axis.Scale, vertical func([]line) axis.Scale, lines []line) drawing {
+func plot(name string, faults []fault, x axis.Scale, vertical func([]line) axis.Scale, lines []line) drawing {
 	y := vertical(lines)
 	y.Low, y.High = plotBottom, plotTop
 	d := frame(name, x, y, "s")
-	d.shade(h, x, plotTop, plotBottom-plotTop)
+	d.shade(faults, x, plotTop, plotBottom-plotTop)
 	for _, l := range lines {
 		d.Marks = append(d.Marks, mark{"line " + l.class, linePath(l.values, x, y), l.name})
 		d.Legend = append(d.Legend, swatch{"line " + l.class, l.name})

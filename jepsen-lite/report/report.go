@@ -125,6 +125,6 @@ func replaceFile(dir, name string, data []byte) error {
 
 func renderPage(h *history.History, rep check.Report, run Run) ([]byte, error) {
 	var out bytes.Buffer
-	err := pageTemplate.Execute(&out, newView(h, rep, run))
+	err := templates.ExecuteTemplate(&out, "page.html", newView(h, rep, run))
 	return out.Bytes(), err
 }

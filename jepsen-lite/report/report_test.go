@@ -82,17 +82,6 @@ func TestHistoryIsNotOverwritten(t *testing.T) {
 	}
 }
 
-func TestWitnessIsMarked(t *testing.T) {
-	page, rep, _ := write(t, fixture(t, "stale-read"))
-	// The legend of the timeline has one more mark.
-	if n, want := strings.Count(page, ` witness" d="M`)-1, len(witness(rep)); n != want || want == 0 {
-		t.Errorf("%d operations are marked, want %d", n, want)
-	}
-	if !strings.Contains(page, "<iframe sandbox=\"allow-scripts\"") || !strings.Contains(page, "put v2") {
-		t.Error("porcupine's page is not there")
-	}
-}
-
 func TestDiagramBlamesTheReadAndDrawsACASFromOldToNew(t *testing.T) {
 	page, _, _ := write(t, `{"seq":1,"type":"invoke","op_id":1,"process":1,"op":"put","mode":"cp","key":"k","value":"old"}
 {"seq":2,"type":"complete","op_id":1,"outcome":"ok"}
@@ -134,9 +123,10 @@ func TestWordsOfClientsAreEscaped(t *testing.T) {
 	if !strings.Contains(page, "&lt;script&gt;alert(1)") {
 		t.Error("the key is not shown at all")
 	}
-	// porcupine's page assigns some texts to innerHTML, so they must be escaped within its data
-	// too.
+	// porcupine's page assigns all texts but the descriptions to innerHTML, so they must be escaped
+	// within its data too.
 	data := inner[strings.Index(inner, "const data = "):]
+	data = regexp.MustCompile(`"Description":"(\\.|[^"\\])*"`).ReplaceAllString(data, "")
 	if strings.Contains(data, `\u003cscript\u003ealert`) || !strings.Contains(data, `\u0026lt;script\u0026gt;alert`) {
 		t.Error("porcupine's data holds a tag that its page would make live")
 	}
@@ -151,7 +141,7 @@ func TestPageLoadsNothing(t *testing.T) {
 		}
 	}
 	policy := html.UnescapeString(regexp.MustCompile(`Content-Security-Policy" content="([^"]*)"`).FindStringSubmatch(page)[1])
-	if !strings.Contains(policy, "default-src 'none'") || strings.Count(policy, "'sha256-") != 1 || strings.Contains(policy, "script-src 'unsafe") {
+	if !strings.Contains(policy, "default-src 'none'") || strings.Count(policy, "'sha256-") != 2 || strings.Contains(policy, "script-src 'unsafe") {
 		t.Errorf("policy: %s", policy)
 	}
 	inner := html.UnescapeString(regexp.MustCompile(`(?s)srcdoc="([^"]*)"`).FindStringSubmatch(page)[1])
@@ -160,16 +150,28 @@ func TestPageLoadsNothing(t *testing.T) {
 	}
 }
 
-func TestLongHistoryIsCutAndSaysSo(t *testing.T) {
-	var text strings.Builder
-	for i := range maxDrawn + 10 {
-		fmt.Fprintf(&text, `{"seq":%d,"t_ns":%d,"type":"invoke","op_id":%d,"process":%d,"op":"put","keyspace":"k","mode":"ap","key":"k","value":"%d"}`+"\n", 2*i, 2*i, i, i%(maxLanes+5), i)
-		fmt.Fprintf(&text, `{"seq":%d,"t_ns":%d,"type":"complete","op_id":%d,"outcome":"ok"}`+"\n", 2*i+1, 2*i+1, i)
-	}
-	page, _, _ := write(t, text.String())
-	for _, says := range []string{fmt.Sprintf("%d of %d operations are drawn", maxDrawn, maxDrawn+10), "5 more clients are not drawn"} {
-		if !strings.Contains(page, says) {
-			t.Errorf("the page does not say %q", says)
+func TestDiagramDrawsAFaultOnlyWhileItIsInForce(t *testing.T) {
+	const calls = `{"seq":1,"type":"fault","fault":"partition","phase":"begin","detail":"n1|n2,n3"}
+{"seq":10,"type":"invoke","op_id":1,"process":1,"node":"n2","op":"put","mode":"cp","key":"k","value":"a"}
+{"seq":11,"type":"complete","op_id":1,"outcome":"ok"}
+{"seq":12,"type":"invoke","op_id":2,"process":2,"node":"n1","op":"get","mode":"cp","key":"k"}
+{"seq":13,"type":"complete","op_id":2,"outcome":"ok","found":false}
+{"seq":20,"type":"fault","fault":"partition","phase":"end","detail":"n1|n2,n3","since":1,"until":%d}
+`
+	for until, bands := range map[int]int{1: 0, 11: 1} {
+		h, rep := reporttest.Check(fmt.Sprintf(calls, until))
+		d := failures(h, rep, nil)[0].Diagram
+		if len(d.Bands) != bands {
+			t.Fatalf("in force until line %d: %d faults are drawn", until, len(d.Bands))
+		}
+		var read float64
+		for _, m := range d.Marks {
+			if m.Class == "box blamed" {
+				_, _ = fmt.Sscanf(m.Path, "M%f", &read)
+			}
+		}
+		if bands > 0 && d.Bands[0].X+d.Bands[0].W >= read {
+			t.Errorf("the partition is drawn as %+v, into the read at %v", d.Bands[0], read)
 		}
 	}
 }

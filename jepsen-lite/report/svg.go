@@ -3,14 +3,11 @@ package report
 import (
 	"fmt"
 	"math"
-	"strings"
-	"time"
 
 	"github.com/dialkv/dialkv/internal/axis"
-	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
-// drawing is a picture in its own coordinates. The template "drawing" converts it to SVG and
+// drawing is a picture in its own coordinates. drawing.html converts it to SVG and
 // escapes every text.
 type drawing struct {
 	Name          string // for screen readers
@@ -47,34 +44,13 @@ type swatch struct{ Class, Text string }
 // number formats a value with at most six digits.
 func number(v float64) string { return fmt.Sprintf("%.6g", v+0) } // + 0: no "-0"
 
-// maxBands is the maximum number of faults shaded in a drawing.
-const maxBands = 300
-
-// shade shades the time of every fault that overlaps the scale.
-func (d *drawing) shade(h *history.History, x axis.Scale, top, height float64) {
-	for _, w := range h.Faults {
-		if w.Stop.Seconds() < x.From || w.Start.Seconds() > x.To {
-			continue
-		}
-		if len(d.Bands) == maxBands {
-			return
-		}
-		at := x.Time(w.Start)
-		d.Bands = append(d.Bands, band{X: at, Y: top, W: max(1, x.Time(w.Stop)-at), H: height, Title: window(w)})
+// shade shades the time in which each fault was in force.
+func (d *drawing) shade(faults []fault, x axis.Scale, top, height float64) {
+	for _, f := range faults {
+		left := x.Time(f.From)
+		d.Bands = append(d.Bands, band{X: left, Y: top, W: max(1, x.Time(f.To)-left), H: height, Title: f.Title()})
 	}
 }
-
-// window returns the name and the time of a fault.
-func window(w history.Window) string {
-	name := strings.TrimSpace(w.Fault + " " + shorten(w.Detail, 120))
-	if w.End == history.Open {
-		return fmt.Sprintf("%s, from %s and never healed", name, at(w.Start))
-	}
-	return fmt.Sprintf("%s, %s to %s", name, at(w.Start), at(w.Stop))
-}
-
-// at formats a time of the run.
-func at(t time.Duration) string { return fmt.Sprintf("%.3f s", t.Seconds()) }
 
 // arrow returns the path of an arrow from one point to another.
 func arrow(x1, y1, x2, y2 float64) string {
@@ -92,9 +68,4 @@ func rounded(x, y, w, h, r float64) string {
 	corner := func(dx, dy float64) string { return fmt.Sprintf("a%g %g 0 0 1 %g %g", r, r, dx, dy) }
 	w, h = w-2*r, h-2*r
 	return fmt.Sprintf("M%.1f %.1fh%.1f%sv%.1f%sh%.1f%sv%.1f%sz", x+r, y, w, corner(r, r), h, corner(-r, r), -w, corner(-r, -r), -h, corner(r, -r))
-}
-
-// dot returns the path of a small disc.
-func dot(x, y, r float64) string {
-	return fmt.Sprintf("M%.1f %.1fa%.1f %.1f 0 1 0 %.1f 0a%.1f %.1f 0 1 0 %.1f 0", x-r, y, r, r, 2*r, r, r, -2*r)
 }

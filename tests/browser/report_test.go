@@ -5,12 +5,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/testing/reporttest"
+	"github.com/dialkv/dialkv/jepsen-lite/check"
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/report"
+	"github.com/dialkv/dialkv/jepsen-lite/tradeoff"
 	"github.com/dialkv/dialkv/tests/internal/browsertest"
 )
 
@@ -46,39 +50,103 @@ func evilHistory(t *testing.T) string {
 func TestPageInABrowser(t *testing.T) {
 	linktest.Long(t)
 	ctx := browsertest.Start(t)
-	for name, text := range map[string]string{"good": recordedHistory(t, "good"), "evil": evilHistory(t), "eventful": reporttest.Eventful(), "no history": "nothing\nat all\n"} {
+	for name, text := range map[string]string{
+		"good": recordedHistory(t, "good"), "evil": evilHistory(t), "thin air": recordedHistory(t, "thin-air"),
+		"eventful": reporttest.Eventful(), "random": reporttest.Random(1), "no history": "nothing\nat all\n",
+	} {
 		h, rep := reporttest.Check(text)
 		path, err := report.Write(t.TempDir(), h, rep, report.Run{})
 		must(t, err)
-		for _, width := range []int64{360, 1280} {
-			for _, scheme := range []string{"light", "dark"} {
-				t.Run(fmt.Sprintf("%s at %d, %s", name, width, scheme), func(t *testing.T) {
-					p := openReport(t, ctx, path, width, scheme)
-					if said := p.Unwanted(); len(said) > 0 {
-						t.Errorf("the page is not silent: %q", said)
-					}
-					if over := p.TooWide(); over > 0 {
-						t.Errorf("it is %v px wider than the window", over)
-					}
-					if dark := browsertest.Evaluate[bool](p, `getComputedStyle(document.body).backgroundColor != "rgb(255, 255, 255)"`); dark != (scheme == "dark") {
-						t.Errorf("dark is %t", dark)
-					}
-					if tags := browsertest.Evaluate[int](p, `document.querySelectorAll("script, img, link").length`); tags > 0 {
-						t.Errorf("%d tags that no report has", tags)
-					}
-					said := browsertest.Evaluate[string](p, `document.body.innerText`)
-					if !strings.Contains(said, string(rep.Verdict)) {
-						t.Error("the verdict is not shown")
-					}
-					switch name {
-					case "evil":
-						showsFailure(t, p, said)
-					case "eventful":
-						drawsPlots(t, p)
-					}
-				})
-			}
+		for width, scheme := range map[int64]string{390: "dark", 1280: "light"} {
+			t.Run(fmt.Sprintf("%s at %d, %s", name, width, scheme), func(t *testing.T) {
+				p := openReport(t, ctx, path, width, scheme)
+				if said := p.Unwanted(); len(said) > 0 {
+					t.Errorf("the page is not silent: %q", said)
+				}
+				if dark := browsertest.Evaluate[bool](p, `getComputedStyle(document.body).backgroundColor != "rgb(255, 255, 255)"`); dark != (scheme == "dark") {
+					t.Errorf("dark is %t", dark)
+				}
+				if tags := browsertest.Evaluate[int](p, `document.querySelectorAll("script, img, link").length`); tags > 0 {
+					t.Errorf("%d tags that no report has", tags)
+				}
+				said := browsertest.Evaluate[string](p, `document.body.innerText`)
+				if !strings.Contains(said, string(rep.Verdict)) {
+					t.Error("the verdict is not shown")
+				}
+				if name == "evil" {
+					showsFailure(t, p, said)
+				}
+				linksOpenTheirSections(t, p)
+				browsertest.Evaluate[bool](p, `document.querySelectorAll("details").forEach((d) => d.open = true), true`)
+				isReadable(t, p)
+				switch name {
+				case "eventful":
+					drawsPlots(t, p)
+				case "random":
+					showsTheWholeRun(t, p)
+				}
+				p.Resize(360, 800)
+				if over := p.TooWide(); over > 0 {
+					t.Errorf("at 360 px, it is %v px wider than the window", over)
+				}
+			})
 		}
+	}
+}
+
+func TestLevelsPageInABrowser(t *testing.T) {
+	linktest.Long(t)
+	h, _ := reporttest.Check(recordedHistory(t, "stale-read"))
+	stale := check.Verify(h, guarantee.Linearizable).Explanation
+	table := &tradeoff.Table{Verdict: check.Fail, Rows: []*tradeoff.Row{{
+		Name: "cp eventual", Mode: "cp", Level: "eventual", History: h,
+		Guarantees: []*tradeoff.Cell{
+			{Claim: "linearizable", Status: guarantee.Violated, Number: 1, Explanation: stale},
+			{Claim: "fresh-reads", Status: guarantee.Violated, Number: 2, Explanation: stale, Guaranteed: true},
+			{Claim: "causal", Status: guarantee.NotSeen},
+			{Claim: "convergence", Status: guarantee.Held, Guaranteed: true},
+		},
+	}}}
+	must(t, report.WriteLevels(t.TempDir(), table))
+	p := openReport(t, browsertest.Start(t), table.Path, 390, "light")
+	isReadable(t, p)
+	p.SetScheme("dark")
+	isReadable(t, p)
+	if n := browsertest.Evaluate[int](p, `document.querySelectorAll(".finding svg path.blamed").length`); n != 2 {
+		t.Errorf("%d counterexamples are drawn", n)
+	}
+}
+
+// isReadable checks the layout and the accessibility of the page.
+func isReadable(t *testing.T, p *browsertest.Tab) {
+	t.Helper()
+	if over := p.TooWide(); over > 0 {
+		t.Errorf("it is %v px wider than the window", over)
+	}
+	for _, finding := range p.AxeFindings() {
+		t.Error(finding)
+	}
+}
+
+// linksOpenTheirSections checks that each link of the navigation leads to something visible.
+func linksOpenTheirSections(t *testing.T, p *browsertest.Tab) {
+	hidden := browsertest.Evaluate[[]string](p, `[...document.querySelectorAll("nav a")].filter((link) => {
+		link.click();
+		return !document.querySelector(link.hash)?.checkVisibility();
+	}).map((link) => link.hash)`)
+	if len(hidden) > 0 {
+		t.Errorf("these links lead nowhere: %q", hidden)
+	}
+}
+
+// showsTheWholeRun checks that the picture and the tables need no scrolling to the side, and that no texts overlap.
+func showsTheWholeRun(t *testing.T, p *browsertest.Tab) {
+	const scrolling = `[...document.querySelectorAll(".overview, #partitions .wide")].map((e) => e.scrollWidth - e.clientWidth)`
+	if got := browsertest.Evaluate[[]int](p, scrolling); !slices.Equal(got, []int{0, 0, 0}) {
+		t.Errorf("the picture and the two tables hide %v px", got)
+	}
+	for _, overlap := range p.Overlaps() {
+		t.Error(overlap)
 	}
 }
 
@@ -89,13 +157,13 @@ func showsFailure(t *testing.T, p *browsertest.Tab, said string) {
 			t.Errorf("%s is not shown as text", word)
 		}
 	}
-	for _, part := range []string{".wrong .sentence", "svg.diagram"} {
+	for _, part := range []string{".finding .cause", "svg.diagram"} {
 		bottom := browsertest.Evaluate[float64](p, fmt.Sprintf(`document.querySelector(%q).getBoundingClientRect().bottom`, part))
 		if bottom <= 0 || bottom > 800 {
 			t.Errorf("%s ends %v px below the top: it is not on the first screen", part, bottom)
 		}
 	}
-	if n := browsertest.Evaluate[int](p, `document.querySelectorAll("svg path.witness, svg path.box").length`); n < 7 {
+	if n := browsertest.Evaluate[int](p, `document.querySelectorAll("svg path.box").length`); n < 3 {
 		t.Errorf("%d operations of the witness are drawn", n)
 	}
 }
@@ -104,8 +172,8 @@ func showsFailure(t *testing.T, p *browsertest.Tab, said string) {
 func drawsPlots(t *testing.T, p *browsertest.Tab) {
 	seen := browsertest.Evaluate[int](p, `[...document.querySelectorAll("figure svg.plot")].filter(plot => [...plot.querySelectorAll("path.line")].some(line =>
 		line.getBoundingClientRect().width > 100 && !["none", getComputedStyle(document.body).backgroundColor].includes(getComputedStyle(line).stroke))).length`)
-	if seen != 4 {
-		t.Errorf("%d plots have a line, want latency, rate, availability and staleness", seen)
+	if seen != 3 {
+		t.Errorf("%d plots have a line, want latency, rate and staleness", seen)
 	}
 }
 

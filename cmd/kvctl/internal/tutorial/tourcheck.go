@@ -162,7 +162,7 @@ td:not(:last-child) { white-space: nowrap }
 </style></head>
 <body><h1>A partition, and the verdict</h1><pre>{{.Said}}</pre>
 {{range .Runs}}<h2 class="{{.Verdict}}">{{mark .Verdict}} {{.Workload}}: {{.Verdict.Label}}</h2>
-<p>{{.Ops}} operations. <a href="{{.Workload}}/index.html">Timeline and witness</a></p>
+<p>{{.Ops}} operations. <a href="{{.Workload}}/index.html">Full report</a></p>
 <table><tr><th>checker</th><th>verdict</th><th>what was found</th></tr>
 {{range .Checkers}}<tr><td>{{.Name}}</td><td class="{{.Verdict}}">{{mark .Verdict}} {{.Verdict.Label}}</td><td>{{.Sentence}}{{if .Witness}} (operations {{range .Witness}}{{.}} {{end}}){{end}}</td></tr>
 {{end}}</table>
