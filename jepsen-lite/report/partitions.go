@@ -131,9 +131,10 @@ func (t sideTable) outcome(column int) string {
 	return "served " + format.List(slices.Concat(served, unserved))
 }
 
-// codeNotes explains the error codes that a partition causes, and whose names do not say how.
+// codeNotes explains the error codes whose names mean little to a newcomer.
 var codeNotes = map[string]string{
 	string(store.SessionUnreachable): " (the client had seen writes that this side lacks)",
+	string(store.Unknown):            " (the write may have been applied)",
 	"weaker":                         " (a response below the level that was asked for)",
 }
 

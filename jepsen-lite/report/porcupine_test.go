@@ -55,6 +55,16 @@ func TestPorcupineShowsEveryLevelThatWasClaimed(t *testing.T) {
 	}
 }
 
+func TestVerdictSaysHowManyKeysPorcupineChecked(t *testing.T) {
+	for name, says := range map[string]string{"good": "found no violation", "stale-read": "found a violation in 1"} {
+		page, _, _ := write(t, fixture(t, name))
+		verdict, _, _ := strings.Cut(page, `id="run"`)
+		if !strings.Contains(verdict, "Porcupine checked") || !strings.Contains(verdict, says) {
+			t.Errorf("%s: the verdict does not say %q", name, says)
+		}
+	}
+}
+
 func TestPorcupineIsLeftOutWithoutTheClaim(t *testing.T) {
 	h := registerHistory(t, onAP, "eventual", true)
 	if v := newPorcupineView(h, check.Run(h, check.Options{})); v != nil {

@@ -79,20 +79,6 @@ func opsByID(h *history.History, ids []int64) (ops []*history.Op) {
 	return ops
 }
 
-// mainClaims returns the claims that a passing run is about: those that were made for all reads, or else the first
-// that is about the store.
-func mainClaims(rep check.Report) []check.Result {
-	all := rep.Relevant()
-	claimed := slices.DeleteFunc(slices.Clone(all), func(c check.Result) bool { return c.Status == "" })
-	if len(claimed) > 0 || len(all) == 0 {
-		return claimed
-	}
-	first := slices.IndexFunc(all, func(c check.Result) bool {
-		return slices.Contains(check.Names(), c.Name) && !check.AlwaysRuns(c.Name)
-	})
-	return []check.Result{all[max(first, 0)]}
-}
-
 // passedBeside returns the names of the checkers that passed, without those that are shown.
 func passedBeside(rep check.Report, shown []check.Result) (names []string) {
 	for _, c := range rep.Relevant() {

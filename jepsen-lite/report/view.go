@@ -94,7 +94,7 @@ func limitRows[T any](rows []T) []T { return rows[:min(len(rows), maxTableRows)]
 func (v *view) addVerdict(recorded *history.History) {
 	rep := v.Report
 	v.Wrong = failures(recorded, rep, v.Faults)
-	v.Held = slices.DeleteFunc(mainClaims(rep), func(c check.Result) bool {
+	v.Held = slices.DeleteFunc(rep.MainClaims(), func(c check.Result) bool {
 		return c.Verdict != check.Pass || (len(v.Wrong) > 0 && !c.NotSeen())
 	})
 	v.Passed = passedBeside(rep, v.Held)
