@@ -24,7 +24,8 @@ const frameAdditions = `<style>#legend, .bg ~ text { display: none } #canvas { m
 .linearization-invalid { stroke: #d1242f } .linearization:not(.linearization-invalid) { stroke: #0005 }</style>
 <script>
 const violation = document.querySelector("g:not(.hidden) > .linearization-invalid.linearization-point")
-if (violation) scrollTo(violation.getBoundingClientRect().left + 220 - innerWidth, 0)
+const at = violation?.getBoundingClientRect()
+if (at) scrollTo(at.left + 220 - innerWidth, at.bottom + 40 - innerHeight)
 </script>`
 
 // Sizes of Porcupine's page, in pixels.
