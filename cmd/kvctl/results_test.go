@@ -85,3 +85,33 @@ func TestShellKeepsOneSession(t *testing.T) {
 		}
 	})
 }
+
+func TestExplainedVersionNamesARestartedNode(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // for the goroutines of closed connections
+		c := inMemory(t, 3)
+		run := func(line, want string) { t.Helper(); expect(t, c, nil, line, want) }
+		restart := func(want string) {
+			t.Helper()
+			run("node restart n3", `restarted`)
+			for range 30 { // the earlier actor is closed meanwhile
+				time.Sleep(time.Second)
+				run("get carts/u --at n2 --explain", `at version `+want+`\n`)
+			}
+		}
+		run("keyspace create carts --mode ap --conflict siblings", `1 group`)
+		run("put carts/u tea --at n1 --blind --w all", `^ok`)
+		run("put carts/u jam --at n3 --blind --w all", `^ok`)
+		restart(`{n1: 1, n3: 1}`)
+		restart(`{n1: 1, n3: 1}`)
+		run("put carts/u ham --at n3 --blind --w all", `^ok`)
+		restart(`{n1: 1, n3: 1, n3 \(2\): 1}`)
+
+		for range 20 {
+			run("put carts/other v --at n3 --blind --w all", `^ok`)
+			run("node restart n3", `restarted`)
+			time.Sleep(15 * time.Second)
+		}
+		run("get carts/u --at n2 --explain", `at version {.*n3.*}, plus writes from before earlier restarts\n`)
+	})
+}

@@ -47,6 +47,7 @@ import (
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
 	"github.com/dialkv/dialkv/store/ap/internal/replication"
 	"github.com/dialkv/dialkv/store/ap/internal/state"
@@ -178,6 +179,38 @@ func (r *Replica) Status() store.Status {
 		s.Actor = r.tracker.Actors.Own().String()
 	}
 	return s
+}
+
+// Origins tells where the writes in a vector come from after restarts. It is meant for display.
+type Origins struct {
+	// Earlier has the last few actors of this replica before the current one, oldest first.
+	Earlier []string
+	// ClosureVector is the vector for which "closed:N" stands if N is Closure. It has the newest closed actors, and
+	// abbreviates older ones in the same way. Closure is 0 if there is nothing to report.
+	Closure       uint64
+	ClosureVector string
+}
+
+// Origins.ClosureVector lists whole closures until it has leastListed actors. With more than mostListed, it is omitted.
+const leastListed, mostListed = 16, 64
+
+// Origins returns the replica's earlier actors and the writes of the newest closed actors.
+func (r *Replica) Origins() Origins {
+	var o Origins
+	for _, actor := range r.applier.EarlierActors() {
+		o.Earlier = append(o.Earlier, actor.String())
+	}
+	have, _, _ := r.views.Peek() // empty unless the replica runs
+	closures := have.Base()
+	older := closures.Before(leastListed)
+	if older.Sum() == 0 {
+		older = nil
+	}
+	if listed := causal.NewHistory(closures, nil).Since(older); len(listed) <= mostListed {
+		o.Closure = closures.Number()
+		o.ClosureVector = codec.Need{Closed: older.Number(), Vector: listed}.Text()
+	}
+	return o
 }
 
 // Behind reports whether the replica is more than a few seconds behind a member that it reaches. Members without a

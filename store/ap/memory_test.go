@@ -292,7 +292,7 @@ func TestReplicaInMemoryKeepsOnlyItsNoteOnDisk(t *testing.T) {
 		for key := range view.Scan(nil, nil, &err) {
 			rows = append(rows, key[0])
 		}
-		if err != nil || string(rows) != "hn" {
+		if err != nil || string(rows) != "fhn" { // its actors, the note and the placement
 			t.Errorf("the disk has the rows %q, %v", rows, err)
 		}
 	})

@@ -20,9 +20,11 @@ type Actors struct {
 	mu     sync.Mutex
 	names  map[string]string // by actor
 	starts map[[2]string]int // by node and group
+	// closures has the vector for which an abbreviation stands, by group and abbreviation.
+	closures map[[2]string]string
 }
 
-// Learn records the current actor of a node's replica of a group. It ignores an empty actor.
+// Learn records an actor of a node's replica of a group. Older actors must come first. It ignores an empty actor.
 func (a *Actors) Learn(node, group, actor string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -37,6 +39,39 @@ func (a *Actors) Learn(node, group, actor string) {
 	if a.starts[replica]++; a.starts[replica] > 1 {
 		a.names[actor] = fmt.Sprintf("%s (%d)", node, a.starts[replica])
 	}
+}
+
+// LearnClosure records the vector for which "closed:N" stands in a group. It ignores the number 0.
+func (a *Actors) LearnClosure(group string, number uint64, vector string) {
+	if number == 0 {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.closures == nil || len(a.closures) == maxActors { // the current ones are learned again
+		a.closures = make(map[[2]string]string)
+	}
+	a.closures[[2]string{group, fmt.Sprint("closed:", number)}] = vector
+}
+
+// Expand replaces "closed:N" in a vector of a group by the actors for which it stands, if they were learned.
+func (a *Actors) Expand(group, vector string) string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	dots := strings.Split(vector, ",")
+	closed, known := a.closures[[2]string{group, dots[0]}]
+	if !known {
+		return vector
+	}
+	dots = dots[1:]
+	for dot := range strings.SplitSeq(closed, ",") {
+		// An actor that was closed provisionally may have written again.
+		actor, _, _ := strings.Cut(dot, ":")
+		if dot != "" && !strings.Contains(vector, ","+actor+":") {
+			dots = append(dots, dot)
+		}
+	}
+	return strings.Join(dots, ",")
 }
 
 // Name returns the name of an actor. If the actor was never learned, the name has its first digits.

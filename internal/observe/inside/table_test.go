@@ -36,3 +36,23 @@ n2  {n1: 0, n1 (2): 0, n2: 0}  no value
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
+
+func TestExpandReplacesAKnownClosure(t *testing.T) {
+	var a Actors
+	a.LearnClosure("2/0", 7, "closed:3,aa:1,bb:2")
+	a.LearnClosure("2/0", 8, "")
+	for vector, want := range map[string]string{
+		"closed:7,cc:1": "cc:1,closed:3,aa:1,bb:2",
+		"closed:7,bb:5": "bb:5,closed:3,aa:1",
+		"closed:8,cc:1": "cc:1",
+		"closed:9,cc:1": "closed:9,cc:1",
+		"":              "",
+	} {
+		if got := a.Expand("2/0", vector); got != want {
+			t.Errorf("%q becomes %q, want %q", vector, got, want)
+		}
+	}
+	if got := a.Expand("3/0", "closed:7"); got != "closed:7" {
+		t.Errorf("the closure of another group becomes %q", got)
+	}
+}

@@ -81,7 +81,11 @@ func actorOf(s inside.Sibling) string {
 func (s State) LearnActors(actors *inside.Actors) {
 	for _, n := range s.Nodes {
 		for _, r := range n.Status.GetReplicas() {
+			for _, earlier := range r.GetEarlierActors() {
+				actors.Learn(n.ID, r.GetGroup(), earlier)
+			}
 			actors.Learn(n.ID, r.GetGroup(), r.GetActor())
+			actors.LearnClosure(r.GetGroup(), r.GetClosure(), r.GetClosureVector())
 		}
 	}
 }

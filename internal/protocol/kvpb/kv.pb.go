@@ -5392,7 +5392,13 @@ type ReplicaStatus struct {
 	// Absent if nothing has stalled for a second. Releases up to c7b9f921 send none.
 	Stalls *Stalls `protobuf:"bytes,32,opt,name=stalls,proto3" json:"stalls,omitempty"`
 	// Whether the replica has transferred or stored writes within the last 15 s. Releases up to c7b9f921 send false.
-	Active        bool `protobuf:"varint,33,opt,name=active,proto3" json:"active,omitempty"`
+	Active bool `protobuf:"varint,33,opt,name=active,proto3" json:"active,omitempty"`
+	// On ap: the last few actors of this replica before the current one, oldest first. Releases up to c59d02ff send none.
+	EarlierActors []string `protobuf:"bytes,34,rep,name=earlier_actors,json=earlierActors,proto3" json:"earlier_actors,omitempty"`
+	// On ap: "closed:N" in a vector stands for closure_vector if N is closure. That vector has the newest closed actors,
+	// and abbreviates older ones in the same way. closure is 0 if the replica reports none.
+	Closure       uint64 `protobuf:"varint,35,opt,name=closure,proto3" json:"closure,omitempty"`
+	ClosureVector string `protobuf:"bytes,36,opt,name=closure_vector,json=closureVector,proto3" json:"closure_vector,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5579,6 +5585,27 @@ func (x *ReplicaStatus) GetActive() bool {
 		return x.Active
 	}
 	return false
+}
+
+func (x *ReplicaStatus) GetEarlierActors() []string {
+	if x != nil {
+		return x.EarlierActors
+	}
+	return nil
+}
+
+func (x *ReplicaStatus) GetClosure() uint64 {
+	if x != nil {
+		return x.Closure
+	}
+	return 0
+}
+
+func (x *ReplicaStatus) GetClosureVector() string {
+	if x != nil {
+		return x.ClosureVector
+	}
+	return ""
 }
 
 // Stalls says how long the pending work of a replica has made no progress. Work that advances slowly has not stalled.
@@ -11020,7 +11047,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04free\x18\x02 \x01(\x04R\x04free\x12\x18\n" +
 	"\areserve\x18\x03 \x01(\x04R\areserve\x12\x12\n" +
 	"\x04room\x18\x04 \x01(\x04R\x04room\x12%\n" +
-	"\x0estopped_copies\x18\x05 \x03(\tR\rstoppedCopies\"\xbe\x05\n" +
+	"\x0estopped_copies\x18\x05 \x03(\tR\rstoppedCopies\"\xa6\x06\n" +
 	"\rReplicaStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1a\n" +
 	"\bkeyspace\x18\x02 \x01(\tR\bkeyspace\x12\x12\n" +
@@ -11047,7 +11074,10 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04lost\x18\x11 \x01(\x04R\x04lost\x12\x14\n" +
 	"\x05actor\x18\x12 \x01(\tR\x05actor\x12,\n" +
 	"\x06stalls\x18  \x01(\v2\x14.dialkv.kv.v1.StallsR\x06stalls\x12\x16\n" +
-	"\x06active\x18! \x01(\bR\x06active\x1a:\n" +
+	"\x06active\x18! \x01(\bR\x06active\x12%\n" +
+	"\x0eearlier_actors\x18\" \x03(\tR\rearlierActors\x12\x18\n" +
+	"\aclosure\x18# \x01(\x04R\aclosure\x12%\n" +
+	"\x0eclosure_vector\x18$ \x01(\tR\rclosureVector\x1a:\n" +
 	"\fBacklogEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01B\r\n" +

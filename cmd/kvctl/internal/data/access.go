@@ -86,8 +86,11 @@ func (d *access) printProof(proof replies.Proof) {
 				return nil
 			})
 		}
-		vector, _ := d.actors.Vector(proof.Vector)
+		vector, closed := d.actors.Vector(d.actors.Expand(proof.Group, proof.Vector))
 		proof.Vector = inside.FormatVector(vector, vector)
+		if closed {
+			proof.Vector += ", plus writes from before earlier restarts"
+		}
 	}
 	fmt.Fprintln(d.ui.Err, explain(proof))
 }

@@ -36,6 +36,9 @@ func (a *Applier) drawActor() error {
 	if mutant.M12 && len(a.state.lives) > 0 {
 		actor = a.state.lives[0]
 	}
+	if err := a.recordActor(actor); err != nil {
+		return err
+	}
 	// The actor is stored before its first write. So it can be closed even if a power cut leaves none of its writes.
 	if err := setSynced(a.space, numbered(rowLife, uint64(actor)), nil); err != nil {
 		return err
@@ -44,6 +47,45 @@ func (a *Applier) drawActor() error {
 	a.state.own = actor
 	return nil
 }
+
+// maxEarlier is how many of its earlier actors a replica remembers for display.
+const maxEarlier = 8
+
+// recordActor appends the next actor to the stored list of this replica's actors. Only displays use the list.
+func (a *Applier) recordActor(next causal.Actor) error {
+	space := cmp.Or(a.disk, a.space)
+	row, _, err := space.Get([]byte{rowActors})
+	if err != nil {
+		return err
+	}
+	var pb logpb.Hello
+	if err := proto.Unmarshal(row, &pb); err != nil {
+		return codec.Corrupt("the earlier actors", err)
+	}
+	var earlier []causal.Actor
+	for _, id := range pb.Lives {
+		// Without fsync, peers may have writes that this replica has lost.
+		if actor := causal.Actor(id); !a.syncs() || a.state.vector.Get(actor) > 0 {
+			earlier = append(earlier, actor)
+		}
+	}
+	earlier = earlier[max(0, len(earlier)-maxEarlier):]
+	a.earlier.Store(&earlier)
+
+	pb.Lives = nil
+	for _, actor := range earlier {
+		pb.Lives = append(pb.Lives, uint64(actor))
+	}
+	pb.Lives = append(pb.Lives, uint64(next))
+	row, _ = proto.Marshal(&pb) // numbers always encode
+	batch := space.Batch()
+	batch.Set([]byte{rowActors}, row)
+	return batch.Commit(false)
+}
+
+// EarlierActors returns the last few actors of this replica that may have written, oldest first. It omits the current
+// one. The caller must not change the result.
+func (a *Applier) EarlierActors() []causal.Actor { return *a.earlier.Load() }
 
 // maxUnused is how many unused actors a replica remembers. Peers that missed an older one close it.
 const maxUnused = 4

@@ -64,6 +64,8 @@ type Applier struct {
 	disk  *engine.Space              // for the placement and held; nil unless space is in memory
 	held  atomic.Pointer[heldWrites] // nil unless space is in memory
 
+	earlier atomic.Pointer[[]causal.Actor] // see EarlierActors
+
 	local   *groupcommit.Queue[*Write]
 	remote  chan *remoteBatch // at most one for each stream
 	task    chan *task        // functions that run between commits

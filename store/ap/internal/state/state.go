@@ -26,6 +26,7 @@ const (
 	rowCut       = 'c' // position → Vector: where the log can be cut
 	rowDeadline  = 'd' // time, actor, number → key of a value with a TTL
 	rowClosure   = 'e' // number → Closure
+	rowActors    = 'f' // → Hello with only the last actors of this replica, oldest first; always on disk
 	rowHeld      = 'h' // → Held: on disk, for a replica in memory
 	rowGone      = 'g' // key → nothing: the key keeps remains of a delete
 	rowInstall   = 'i' // → Vector of a snapshot whose staged rows are being merged

@@ -205,13 +205,18 @@ func (h *Host) Failures() (list []*kvpb.Error) {
 // ToStatus returns the status of a replica for the admin API.
 func ToStatus(keyspace string, r Replica) *kvpb.ReplicaStatus {
 	s := r.Status()
-	return &kvpb.ReplicaStatus{
+	status := &kvpb.ReplicaStatus{
 		Group: s.Group.String(), Keyspace: keyspace, Mode: s.Mode.String(), Role: s.Role, Leader: s.Leader,
 		Term: s.Term, Applied: s.Applied, Revision: s.Revision, Vector: s.Vector, Members: s.Members,
 		Ready: s.Ready, Detail: s.Detail, NonVoters: s.NonVoters, Epoch: s.Epoch, Backlog: s.Backlog,
 		Emptied: s.Emptied, Lost: s.Lost, Actor: s.Actor,
 		Stalls: stallsOf(r).message(), Active: r.Progress().Idle(time.Time{}) < activeTime,
 	}
+	if r, ok := r.(AP); ok {
+		origins := r.Origins()
+		status.EarlierActors, status.Closure, status.ClosureVector = origins.Earlier, origins.Closure, origins.ClosureVector
+	}
+	return status
 }
 
 // CompareIDs orders groups by keyspace and shard.
