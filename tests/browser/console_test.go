@@ -40,7 +40,7 @@ func (p *tab) checkConsole() {
 	if overlaps := p.Overlaps(); len(overlaps) > 0 {
 		p.t.Errorf("texts overlap: %q", overlaps)
 	}
-	if internal := evaluate[[]string](p, `document.querySelector("#main").textContent.match(/group \d+\/\d+|[0-9a-f]{16}:\d|old node|invalid/g) ?? []`); len(internal) > 0 {
+	if internal := evaluate[[]string](p, `document.querySelector("#main").textContent.match(/group \d+\/\d+|[0-9a-f]{16}:\d|actor [0-9a-f]{6}|invalid/g) ?? []`); len(internal) > 0 {
 		p.t.Errorf("the console shows %q", internal)
 	}
 }

@@ -161,6 +161,12 @@ func sidesSayWhatTheyCanDo(p drawings) {
 	}
 	p.draw(`picture(cluster([[], [], []], isolated), {hideAbilities: true})`)
 	p.expect(texts("[data-side]"), "Minority: 1 of 3; Majority: 2 of 3")
+
+	// In the view of one node, the nodes that do not respond may be running.
+	p.draw(`picture({...cluster([[], null, null], isolated), from: "n1"})`)
+	p.expect(texts("[data-side]"), "Minority: 1 of 3 cannot finish writes or strong reads; Not reachable from n1 may still be serving")
+	p.draw(`picture({...cluster([[], null, null], cut(["n1", "n2"], ["n3"])), from: "n1"})`)
+	p.expect(texts("[data-side]"), "1 of 3 reachable the others may still be serving; Not reachable from n1 may still be serving")
 }
 
 func slowLinksDifferFromCutOnes(p drawings) {
@@ -186,7 +192,7 @@ func rulesBecomeLinks(p drawings) {
 	p.draw(`globalThis.live = clusterState({
 		nodes: [{id: "n1"}, {id: "n2"}],
 		rules: [{from: "*", to: "*", action: "pass", delay_ms: 30}, {from: "n2", to: "*", action: "pass", delay_ms: 10}, {from: "n1", to: "n2", action: "hole"}],
-		keyspaces: [{name: "shop", mode: "cp", groups: ["n1", "n2"].map((node, i) => ({id: "2/" + i, replicas: [{node, role: "leader"}]}))}],
+		keyspaces: [{name: "shop", mode: "cp", groups: ["n1", "n2"].map((node, i) => ({id: "2/" + i, members: [node], replicas: [{node, role: "leader"}]}))}],
 	}, [{keyspace: "shop", key: "order", group: "2/1", replicas: []}])`)
 	p.expect(`JSON.stringify(live.links)`, `[{"from":"n1","to":"n2","cut":true},{"from":"n2","to":"n1","slow":true,"delay_ms":40}]`)
 	p.expect(`JSON.stringify(live.keyspaces)`, `[{"name":"shop","mode":"cp","replicas":["n2"],"leaders":["n2"]}]`)

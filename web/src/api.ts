@@ -1,7 +1,7 @@
 // The types of the messages from internal/frontend/webui, and the functions that exchange them.
 
 export interface Replica { node: string; role: string; ready: boolean; leader?: string; term?: number; revision?: number; vector?: string; detail?: string }
-export interface Group { id: string; shard: number; leader?: string; term?: number; serving: string[]; replicas: Replica[] }
+export interface Group { id: string; shard: number; leader?: string; term?: number; serving: string[]; members: string[]; replicas: Replica[] }
 export interface Keyspace { id: number; name: string; mode: string; groups: Group[]; differ: number; conflicts: number; partly?: boolean }
 export interface NodeState { id: string; state: string; reasons?: string[]; skew_ms?: number }
 export interface Rule { from: string; to: string; action: string; delay_ms?: number; loss?: number }

@@ -1,5 +1,5 @@
 // Two customers, each with their own session and node, and the answers that they get.
-import { Refused, Reply, State } from "./api";
+import { NodeState, Refused, Reply, State } from "./api";
 import * as answer from "./answer";
 import { at, command, h, operand, options, quote, say, tells } from "./dom";
 import { blind, key, keyspace, level, mode, usual } from "./key";
@@ -85,6 +85,7 @@ function locate(): void {
 
 function reach(s: State, at: string): string {
   if (!at) return "The client chooses a node.";
+  if (s.nodes.some((n) => n.id === at && n.state === "unreachable")) return s.from ? `${at} does not respond to ${s.from}.` : `${at} is stopped.`;
   if (s.from && s.from !== at) return ""; // a node knows only its own links
   const near = side(s, at), all = s.nodes.length;
   if (near.length === all) return `${at} reaches all nodes.`;
@@ -123,12 +124,17 @@ async function run(c: Customer, what: Operation["do"]): Promise<void> {
 
 // remedy returns what to try if the node of an operation is down or in a minority, or undefined.
 function remedy(o: Operation): string | undefined {
-  const n = state?.nodes.find(({ id }) => id === o.at);
-  if (!state || !n) return undefined;
+  const s = state, n = s?.nodes.find(({ id }) => id === o.at);
+  if (!s || !n) return undefined;
   if (n.state === "unreachable") return "another node";
-  if (2 * side(state, o.at).length > state.nodes.length) return undefined;
-  const old = o.do === "get" && o.level !== "eventual" ? ", or the level eventual, which may return a stale value" : "";
-  return `a node in the majority, or Heal all${old}`;
+  const reachesMajority = (m: NodeState) => m.state !== "unreachable" && 2 * side(s, m.id).length > s.nodes.length;
+  if (reachesMajority(n)) return undefined;
+  const steps: string[] = [];
+  if (s.nodes.some(reachesMajority)) steps.push("a node in the majority");
+  if (s.rules.length > 0) steps.push("Heal all");
+  if (s.nodes.some((m) => m.state === "unreachable")) steps.push(s.from ? "the web UI of another node" : "restart the stopped nodes");
+  if (o.do === "get" && o.level !== "eventual") steps.push("the level eventual, which may return a stale value");
+  return steps.join(", or ");
 }
 
 const place = () => `${keyspace()}/${key()}`;

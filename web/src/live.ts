@@ -10,6 +10,7 @@ export function clusterState(s: State, keys: KeyView[]): ClusterState {
   });
   return {
     t: 0,
+    from: s.from,
     nodes: s.nodes.map((n) => ({ id: n.id, down: n.state === "unreachable", values: Object.fromEntries(values(n.id)) })),
     links: s.nodes.flatMap((from) => s.nodes.flatMap((to) => (from === to ? [] : fault(s.rules, from.id, to.id)))),
     keyspaces: s.keyspaces.map((k) => keyspaceState(k, keys)),
@@ -27,12 +28,11 @@ function fault(all: Rule[], from: string, to: string): LinkFault[] {
 // keyspaceState describes the groups that hold the keys, or all groups if the keyspace has none of the keys.
 function keyspaceState(k: Keyspace, keys: KeyView[]): KeyspaceState {
   const holding = k.groups.filter((g) => keys.some((key) => key.keyspace === k.name && key.group === g.id));
-  const replicas = (holding.length > 0 ? holding : k.groups).flatMap((g) => g.replicas);
-  const members = keys.filter((key) => key.keyspace === k.name).flatMap((key) => key.replicas); // the state omits stopped nodes
+  const groups = holding.length > 0 ? holding : k.groups;
   return {
     name: k.name,
     mode: k.mode === "ap" ? "ap" : "cp",
-    replicas: [...new Set([...replicas, ...members].map((r) => r.node))],
-    leaders: [...new Set(replicas.filter((r) => r.role === "leader").map((r) => r.node))],
+    replicas: [...new Set(groups.flatMap((g) => g.members))],
+    leaders: [...new Set(groups.flatMap((g) => g.replicas).filter((r) => r.role === "leader").map((r) => r.node))],
   };
 }

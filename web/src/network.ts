@@ -9,6 +9,9 @@ export const linkFault = (s: ClusterState, from: string, to: string) => s.links.
 
 export const isSlow = (l?: LinkFault) => !!l && !l.cut && (!!l.slow || !!l.delay_ms);
 
+// downLabel says what is known about a node that is down. Only an observer outside the network knows that it has stopped.
+export const downLabel = (s: { from?: string }) => (s.from ? "no reply" : "stopped");
+
 // keyspacesOf returns the keyspaces that hold the keys.
 export const keyspacesOf = (s: ClusterState, keys: string[]) => s.keyspaces.filter((k) => keys.some((key) => keyspaceOf(key) === k.name));
 
@@ -61,7 +64,13 @@ export function caption(s: ClusterState, side: string[], keys: string[]): Captio
 }
 
 function ability(s: ClusterState, side: string[], k: KeyspaceState): { title: string; text: string; tone: Caption["tone"] } {
-  const running = s.nodes.filter((n) => !n.down && side.includes(n.id) && k.replicas.includes(n.id)).map((n) => n.id);
+  const members = s.nodes.filter((n) => side.includes(n.id) && k.replicas.includes(n.id));
+  const running = members.filter((n) => !n.down).map((n) => n.id);
+  // Replicas that do not respond to one node may still serve others.
+  if (s.from && running.length < members.length && 2 * running.length <= k.replicas.length) {
+    if (running.length === 0) return { title: `Not reachable from ${s.from}`, text: "may still be serving", tone: "mixed" };
+    return { title: `${running.length}\u00a0of\u00a0${k.replicas.length} reachable`, text: "the others may still be serving", tone: "mixed" };
+  }
   if (running.length === 0) return { title: "No running replica", text: "cannot read or write", tone: "refuses" };
   const lead = 2 * running.length - k.replicas.length;
   const title = `${lead > 0 ? "Majority" : lead < 0 ? "Minority" : "Half"}: ${running.length}\u00a0of\u00a0${k.replicas.length}`;

@@ -1,6 +1,6 @@
 // The page of a cluster: it connects the event stream to the parts of the page. The summary and the log of the
 // console are here, too.
-import { Began, Ended, Entry, Keyspace, Listener, Recorded, Refused, State, ask, lesson as played, listen } from "./api";
+import { Began, Ended, Entry, Group, Keyspace, Listener, Recorded, Refused, State, ask, lesson as played, listen } from "./api";
 import * as customers from "./customers";
 import { at, command, each, h, say } from "./dom";
 import * as insidePanel from "./insidepanel";
@@ -27,11 +27,25 @@ function theme(): void {
   put();
 }
 
+// unknownMembers returns the members of a group that may be serving, although they do not respond to the node that
+// serves this web UI.
+function unknownMembers(g: Group, s: State): string[] {
+  return s.from ? s.nodes.filter((n) => n.state === "unreachable" && g.members.includes(n.id)).map((n) => n.id) : [];
+}
+
+// servedOn says where a group is available.
+function servedOn(g: Group, s: State): string {
+  if (g.serving.length === s.nodes.length) return "available on all nodes";
+  const unknown = unknownMembers(g, s).join(", ");
+  if (g.serving.length === 0) return unknown ? `not available on ${s.from}; unknown on ${unknown}` : "not available";
+  return `available on ${g.serving.join(", ")}${unknown ? `; unknown on ${unknown}` : ""}`;
+}
+
 // availability says where a keyspace is available, and names its leader or counts its differences.
-function availability(k: Keyspace, nodes: number): string {
-  const places = k.groups.map((g) => (g.serving.length === nodes ? "available on all nodes" : g.serving.length === 0 ? "not available" : `available on ${g.serving.join(", ")}`));
+function availability(k: Keyspace, s: State): string {
+  const places = k.groups.map((g) => servedOn(g, s));
   const facts = new Set(places).size === 1 ? [places[0]] : k.groups.slice(0, 4).map((g, i) => `group ${g.shard} ${places[i]}`);
-  const atLeast = k.partly ? "at least " : "";
+  const atLeast = k.partly || k.groups.some((g) => unknownMembers(g, s).length > 0) ? "at least " : "";
   if (k.groups.length === 1 && k.groups[0]!.leader) facts.push(`leader ${k.groups[0]!.leader}`);
   if (k.differ > 0) facts.push(`replicas differ in ${atLeast}${k.differ} ${k.differ === 1 ? "key" : "keys"}`);
   if (k.conflicts > 0) facts.push(`${atLeast}${k.conflicts} ${k.conflicts === 1 ? "conflict" : "conflicts"}`);
@@ -44,7 +58,7 @@ function summary(s: State): void {
     const whole = k.groups.every((g) => g.serving.length === s.nodes.length);
     el.className = whole ? "whole" : "part";
     say(el.children[0]!, `${whole ? "●" : "◐"} ${k.name} (${k.mode}):`);
-    say(el.children[1]!, availability(k, s.nodes.length));
+    say(el.children[1]!, availability(k, s));
   });
 }
 

@@ -1,6 +1,6 @@
 // The picture of a cluster: its nodes with their values, its links, and its clients.
 import { duration, set, svg } from "./dom";
-import { caption, faults, holds, isSlow, leads, linkFault, sides } from "./network";
+import { caption, downLabel, faults, holds, isSlow, leads, linkFault, sides } from "./network";
 import { Palette } from "./palette";
 import { Layout, layOut, LegendEntry, nameHeight, occupied, Panel, panelGap, Seat, signWidth } from "./picturelayout";
 import { ClusterState, NodeValues } from "./run";
@@ -218,5 +218,5 @@ function describeNode(p: Picture, node: NodeValues): string {
     return `${key} is ${node.values[key]?.map((v) => v.slice(0, 60)).join(" and ") || "empty"}`;
   });
   const clients = p.clients.filter((c) => c.node === node.id).map((c) => `used by ${c.name}`);
-  return [node.id, ...(leads(p.state, node.id, p.keys) ? ["leader"] : []), ...(node.down ? ["stopped"] : values), ...clients].join(", ");
+  return [node.id, ...(leads(p.state, node.id, p.keys) ? ["leader"] : []), ...(node.down ? [downLabel(p.state)] : values), ...clients].join(", ");
 }

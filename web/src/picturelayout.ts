@@ -1,6 +1,6 @@
 // The layout of the picture. It tries several sizes of text, widths of nodes and arrangements, and takes the
 // best one in which nothing overlaps.
-import { Caption, caption, Fault, faults, holds, keyName, keyspacesOf, sides } from "./network";
+import { Caption, caption, downLabel, Fault, faults, holds, keyName, keyspacesOf, sides } from "./network";
 import type { Picture } from "./picture";
 import { NodeValues } from "./run";
 import { around, blockSize, Box, centre, chip, flow, grown, Label, label, overlap, Point, Size, sum, unique, wrap } from "./shapes";
@@ -85,7 +85,7 @@ function valueRows(p: Picture, node: NodeValues, width: number): Label[][] {
     if (p.keys.length > 1) labels.unshift(label(`${keyName(key, p.keys)}:`, "small", "soft", width));
     return flow(labels, width);
   });
-  if (node.down) return [[label("stopped", "medium", "bad")], ...rows];
+  if (node.down) return [[label(downLabel(p.state), "medium", "bad")], ...rows];
   return held.length === 0 && p.keys.length > 0 ? [[label("no replica", "small", "soft")]] : rows;
 }
 

@@ -10,7 +10,8 @@ export interface Message {
   op?: number; kind: string; from: string; to: string; sent: number; arrived: number; lost?: boolean; reply?: boolean; value?: string;
   refused?: boolean; unawaited?: boolean; group?: string; term?: number;
 }
-export interface ClusterState { t: number; nodes: NodeValues[]; links: LinkFault[]; keyspaces: KeyspaceState[] }
+// If from is set, the state is the view of that node. Then a node that is down may only be unreachable.
+export interface ClusterState { t: number; from?: string; nodes: NodeValues[]; links: LinkFault[]; keyspaces: KeyspaceState[] }
 export interface NodeValues { id: string; down?: boolean; values: Record<string, string[]> }
 export interface LinkFault { from: string; to: string; cut?: boolean; delay_ms?: number; slow?: boolean }
 export interface KeyspaceState { name: string; mode: "cp" | "ap"; replicas: string[]; leaders?: string[] }

@@ -66,12 +66,12 @@ function select(node: string): void {
   redraw();
 }
 
-// explain says how to use this section, and which controls are missing here.
+// explain says how to use this section, or why it cannot inject faults.
 function explain(s: State): void {
   const view = s.from ? `This is the view of ${s.from}. It cannot tell a stopped node from a partitioned one.` : "Each node shows its value of the chosen key.";
   say(at("topology-hint"), cannot("links") ? view : `${view} Click nodes to select them.${s.from ? ` Only the links of ${s.from} are changed.` : ""}`);
   say(at("typed"), s.from ? "You can type this command in a terminal that has access to this cluster." : "You can type this command at the prompt of kvctl demo.");
-  say(at("cannot"), grouped(Object.entries(s.cannot ?? {})).map(([what, reason]) => `This web UI does not support ${what}: ${reason}.`).join(" "));
+  say(at("cannot"), cannot("links") ? `Faults cannot be injected: ${s.cannot?.["links"]}.` : "");
 }
 
 // grouped joins the names that have the same reason.

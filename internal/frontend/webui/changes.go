@@ -43,9 +43,12 @@ func (p *Page) reportChanges(s *state) {
 	}
 	for _, k := range s.Keyspaces {
 		i := slices.IndexFunc(was.Keyspaces, func(o keyspaceState) bool { return o.ID == k.ID })
-		if i < 0 {
+		switch {
+		case i < 0 && slices.ContainsFunc(was.Nodes, nodeState.unreachable): // such a node may have had it all along
+			p.log(logEntry{Kind: "note", Text: "keyspace " + k.Name + " was found"})
+		case i < 0:
 			p.log(logEntry{Kind: "note", Text: "keyspace " + k.Name + " was created"})
-		} else {
+		default:
 			p.reportLeaders(k, was.Keyspaces[i])
 		}
 	}
@@ -62,7 +65,7 @@ func (p *Page) reportLinks(s, was *state) {
 }
 
 func (p *Page) reportNode(n, was nodeState) {
-	gone := n.State == "unreachable"
+	gone := n.unreachable()
 	if n.State != was.State {
 		text := n.ID + " is " + n.State
 		if len(n.Reasons) > 0 {
@@ -73,7 +76,7 @@ func (p *Page) reportNode(n, was nodeState) {
 		}
 		p.log(logEntry{Kind: "node", Node: n.ID, Text: text, Began: gone, Ended: !gone})
 	}
-	if n.SkewMS != was.SkewMS && !gone && was.State != "unreachable" {
+	if n.SkewMS != was.SkewMS && !gone && !was.unreachable() {
 		how := "correct"
 		if ahead := time.Duration(n.SkewMS * float64(time.Millisecond)); ahead > 0 {
 			how = ahead.String() + " ahead"
@@ -94,9 +97,12 @@ func (p *Page) reportLeaders(k, was keyspaceState) {
 		if len(k.Groups) > 1 {
 			name = fmt.Sprintf("group %d of %s", g.Shard, k.Name)
 		}
-		if g.Leader == "" {
+		switch {
+		case g.Leader == "" && p.cfg.From != "": // the nodes that it cannot reach may have one
+			p.log(logEntry{Kind: "leader", Text: p.cfg.From + " reaches no leader of " + name})
+		case g.Leader == "":
 			p.log(logEntry{Kind: "leader", Text: name + " has no leader"})
-		} else {
+		default:
 			p.log(logEntry{Kind: "leader", Node: g.Leader, Text: fmt.Sprintf("%s is the leader of %s (term %d)", g.Leader, name, g.Term)})
 		}
 	}

@@ -146,5 +146,5 @@ func (p *Page) currentLinks(ctx context.Context) string {
 	if !known {
 		return ""
 	}
-	return describeLinks(rules, nodes)
+	return describeLinks(rules, nodes, p.cfg.From)
 }

@@ -185,6 +185,7 @@ func (o *op) run(ctx context.Context) opReply {
 	}
 	if reply.Proof != nil {
 		e.Node = reply.Proof.Node
+		reply.Proof.Vector = o.page.actors.Expand(reply.Proof.Group, reply.Proof.Vector)
 	}
 	if reply.Error != nil {
 		e.Code = reply.Error.Code

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/observe/inside"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
@@ -35,6 +36,8 @@ type nodeState struct {
 	Reasons []string `json:"reasons,omitempty"`
 	SkewMS  float64  `json:"skew_ms,omitempty"`
 }
+
+func (n nodeState) unreachable() bool { return n.State == clusterstate.Unreachable }
 
 type rule struct {
 	From    string  `json:"from"`
@@ -64,6 +67,7 @@ type groupState struct {
 	// Serving lists the replicas that can serve every level of the mode. On cp these are the ready
 	// replicas that follow the leader of the latest term, on ap all ready replicas.
 	Serving  []string       `json:"serving"`
+	Members  []string       `json:"members"` // also those that do not respond, which Replicas omits
 	Replicas []replicaState `json:"replicas"`
 }
 
@@ -98,7 +102,11 @@ func (p *Page) poll(ctx context.Context) {
 		return
 	}
 	p.recordFaults(at, nodes, faults)
-	s := &state{Name: p.cfg.Name, From: p.cfg.From, Cannot: p.cfg.Cannot, Rules: []rule{}, Keyspaces: keyspacesOf(now), at: at}
+	now.LearnActors(&p.actors)
+	s := &state{
+		Name: p.cfg.Name, From: p.cfg.From, Cannot: p.cfg.Cannot, Rules: []rule{},
+		Keyspaces: keyspacesOf(now, &p.actors), Actors: p.actors.Names(), at: at,
+	}
 	for i, n := range now.Nodes {
 		s.Nodes = append(s.Nodes, nodeOf(n, faults[i]))
 	}
@@ -106,12 +114,10 @@ func (p *Page) poll(ctx context.Context) {
 	for _, r := range rules {
 		s.Rules = append(s.Rules, rule{r.From, r.To, r.Action.String(), r.Delay.Seconds() * 1000, r.Loss})
 	}
-	s.Net, s.Links = link.DescribeRules(rules, nodes), describeLinks(rules, nodes)
+	s.Net, s.Links = link.DescribeRules(rules, nodes), describeLinks(rules, nodes, p.cfg.From)
 	if was := p.previous.state; !known && was != nil { // without an answer the rules count as unchanged
 		s.Rules, s.Net, s.Links = was.Rules, was.Net, was.Links
 	}
-	now.LearnActors(&p.actors)
-	s.Actors = p.actors.Names()
 	for i := range s.Keyspaces {
 		p.compare(ctx, &s.Keyspaces[i])
 	}
@@ -172,7 +178,7 @@ func (p *Page) rulesOf(nodes []string, faults []*kvpb.FaultsResponse) (rules []l
 
 // keyspacesOf returns the keyspaces for display, cp first. It leaves out staging keyspaces, and replicas
 // on nodes that do not answer.
-func keyspacesOf(s clusterstate.State) []keyspaceState {
+func keyspacesOf(s clusterstate.State, actors *inside.Actors) []keyspaceState {
 	keyspaces := []keyspaceState{}
 	for _, k := range s.Keyspaces {
 		if backup.IsStaging(k.Name) {
@@ -180,7 +186,7 @@ func keyspacesOf(s clusterstate.State) []keyspaceState {
 		}
 		out := keyspaceState{ID: k.ID, Name: k.Name, Mode: k.Mode}
 		for _, g := range k.Groups {
-			out.Groups = append(out.Groups, groupOf(k.Mode, g))
+			out.Groups = append(out.Groups, groupOf(k.Mode, g, actors))
 		}
 		keyspaces = append(keyspaces, out)
 	}
@@ -188,14 +194,16 @@ func keyspacesOf(s clusterstate.State) []keyspaceState {
 	return keyspaces
 }
 
-func groupOf(mode string, g clusterstate.Group) groupState {
+func groupOf(mode string, g clusterstate.Group, actors *inside.Actors) groupState {
 	out := groupState{ID: g.ID, Shard: g.Shard, Leader: g.Leader, Term: g.LeaderTerm, Serving: []string{}}
 	for _, r := range g.Replicas {
+		out.Members = append(out.Members, r.Node)
 		if r.Role == clusterstate.Unreachable {
 			continue
 		}
 		out.Replicas = append(out.Replicas, replicaState{
-			Node: r.Node, Role: r.Role, Ready: r.Ready, Leader: r.Leader, Term: r.Term, Revision: r.Revision, Vector: r.Vector, Detail: r.Detail,
+			Node: r.Node, Role: r.Role, Ready: r.Ready, Leader: r.Leader, Term: r.Term, Revision: r.Revision,
+			Vector: actors.Expand(g.ID, r.Vector), Detail: r.Detail,
 		})
 		if r.Ready && (mode == store.AP.String() || g.Leader != "" && r.Leader == g.Leader && r.Term == g.LeaderTerm) {
 			out.Serving = append(out.Serving, r.Node)
@@ -205,13 +213,13 @@ func groupOf(mode string, g clusterstate.Group) groupState {
 }
 
 // addSilent adds the keyspaces of the state was whose replicas are all on nodes that no longer
-// answer. They are available nowhere. It does nothing if was is nil.
+// answer. No replica is known to serve them. It does nothing if was is nil.
 func (s *state) addSilent(was *state) {
 	if was == nil {
 		return
 	}
 	answers := func(r replicaState) bool {
-		return slices.ContainsFunc(s.Nodes, func(n nodeState) bool { return n.ID == r.Node && n.State != clusterstate.Unreachable })
+		return slices.ContainsFunc(s.Nodes, func(n nodeState) bool { return n.ID == r.Node && !n.unreachable() })
 	}
 	for i, k := range was.Keyspaces {
 		if slices.ContainsFunc(s.Keyspaces, func(o keyspaceState) bool { return o.ID == k.ID }) ||

@@ -14,9 +14,13 @@ import (
 // maxSentences is the number of faults that describeLinks lists.
 const maxSentences = 5
 
-// describeLinks describes the first few faults of the network in one paragraph.
-func describeLinks(rules []link.Rule, nodes []string) string {
+// describeLinks describes the first few faults of the network in one paragraph. from is the node that serves the
+// web UI, if any. A node knows the faults that were injected there, but not those of the real network.
+func describeLinks(rules []link.Rule, nodes []string, from string) string {
 	sentences := link.Sentences(rules, nodes)
+	if len(sentences) == 0 && from != "" {
+		return "No network faults are injected at " + from + "."
+	}
 	if len(sentences) > maxSentences {
 		sentences = append(sentences[:maxSentences], "More links have faults.")
 	}

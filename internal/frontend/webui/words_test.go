@@ -25,7 +25,7 @@ func TestLinksAreDescribedInSentences(t *testing.T) {
 		"The link from n1 to n2 is cut. The link from n2 to n1 loses 5% of its packets.": append(on("n1->n2", cut), on("n2->n1", link.Rule{Loss: 0.05})...),
 		"The link from n1 to any node is slow (takes 9 bytes a second).":                 {{From: "n1", To: link.Any, Bandwidth: 9}},
 	} {
-		if got := describeLinks(rules, nodes); got != want {
+		if got := describeLinks(rules, nodes, ""); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
