@@ -152,7 +152,8 @@ func (d *demo) run(ctx context.Context, nodes int, tour bool) error {
 func (d *demo) printSeeds() error {
 	cfg, err := d.cluster.Outside()
 	if err == nil {
-		d.ui.Progress("in another terminal: kvctl put %s/k2 v2 --seeds %s", orders, strings.Join(cfg.Seeds, ","))
+		seeds := cfg.Seeds[:min(len(cfg.Seeds), 2)] // more would not fit on the line
+		d.ui.Progress("in another terminal: kvctl get %s/k1 --seeds %s", orders, strings.Join(seeds, ","))
 	}
 	return err
 }
@@ -188,23 +189,28 @@ func (d *demo) awaitLeader(ctx context.Context, among []string) (leader string, 
 func (d *demo) greeting(ctx context.Context, up time.Duration) string {
 	waiting, cancel := context.WithTimeout(ctx, target.StartTimeout)
 	defer cancel()
-	leader, term, _ := d.awaitLeader(waiting, d.cluster.Nodes()) // after a time-out the greeting shows no leader
-	return fmt.Sprintf("%s %d nodes in %s, in memory, gone on exit      cp %q: leader %s, term %d      ap %q: %d replicas",
-		d.ui.Green("✓"), len(d.cluster.Nodes()), format.Duration(up), orders, format.Dash(leader), term, carts, len(d.carts.Members(0)))
+	leader, _, _ := d.awaitLeader(waiting, d.cluster.Nodes()) // after a time-out the greeting shows no leader
+	return fmt.Sprintf("%s %d nodes in %s, in memory until exit: %s (cp, leader %s), %s (ap)",
+		d.ui.Green("✓"), len(d.cluster.Nodes()), format.Duration(up), orders, format.Dash(leader), carts)
 }
+
+// firstSteps is the last line of the banner.
+const firstSteps = "try: put orders/k1 v1, then net isolate n1. Type help for all commands."
 
 const shellHelp = `commands, each with --help (Tab completes, Ctrl-C stops a command):
   put orders/k1 v1        get orders/k1 --level eventual --at n1 --explain
-  put carts/u1 milk       get carts/u1
-  cas orders/k1 v1 v2     delete orders/k1     incr orders/n 5     put orders/tmp x --ttl 5s
-  scan orders --prefix k --reverse     watch orders --all --from 1 --timeout 1s     lease list orders
-  txn orders --if 'version(k1) = 0' --then 'put k1 v' --then 'incr n 1' --else 'get k1'
-  net partition n1,n2|n3,n4,n5    net isolate n1    net delay n1,n2 80ms±10ms    net skew n2 +30s    net heal    net show
+  put carts/u1 milk       get carts/u1         put orders/tmp x --ttl 5s
+  cas orders/k1 v1 v2     delete orders/k1     incr orders/n 5
+  scan orders --prefix k --reverse             lease list orders
+  watch orders --all --from 1 --timeout 1s
+  txn orders --if 'version(k1) = 0' --then 'put k1 v' --else 'get k1'
+  net partition n1,n2|n3,n4,n5    net isolate n1      net heal
+  net delay n1,n2 80ms±10ms       net skew n2 +30s    net show
   node list | kill n1 | restart n1 | kill leader:orders
   keyspace list | show carts | create NAME --mode ap --conflict lww
   snapshot save orders FILE | verify FILE | restore FILE
   status    explain bounded    bench orders --time 5s    exit
-All commands share one session, like one client. After new-session they act as another client.
+All commands share one session, like one client. new-session starts another.
 `
 
 // shell executes kvctl commands on the demo's cluster until exit, the end of the input, or Ctrl-C
@@ -215,7 +221,7 @@ func (d *demo) shell(ctx context.Context, up time.Duration) error {
 	signal.Notify(between, os.Interrupt) // ignores an interrupt that arrives just after a command
 	defer signal.Stop(between)
 	fmt.Fprintln(d.ui.Out, d.greeting(ctx, up))
-	fmt.Fprint(d.ui.Out, shellHelp)
+	fmt.Fprintln(d.ui.Out, firstSteps)
 	typed := d.ui.NewPrompt()
 	for {
 		waiting, stop := signal.NotifyContext(ctx, os.Interrupt)

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -84,6 +85,24 @@ func TestDemoPrintsPageAddress(t *testing.T) {
 	said.Reset()
 	if err := d.show(ctx, c, func() error { return nil }); err != nil || said.Len() > 0 {
 		t.Errorf("no page: %v %q", err, said.String())
+	}
+}
+
+func TestBannerFitsASmallTerminal(t *testing.T) {
+	ui, said, _ := quiet()
+	ui.Err = said
+	d := &demo{ui: ui, web: "127.0.0.1:0", classroom: "127.0.0.1:0", seed: 1}
+	if err := d.run(t.Context(), 7, false); err != nil {
+		t.Fatal(err)
+	}
+	banner, _, _ := strings.Cut(said.String(), "kvctl> ")
+	if strings.Count(banner, "\n") > 5 || !strings.Contains(banner, "help") {
+		t.Errorf("the banner has more than five lines, or does not mention help:\n%s", banner)
+	}
+	for line := range strings.SplitSeq(banner+shellHelp, "\n") {
+		if width := utf8.RuneCountInString(line); width > 80 {
+			t.Errorf("%d columns: %s", width, line)
+		}
 	}
 }
 
