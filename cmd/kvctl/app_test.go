@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/data"
+	"github.com/dialkv/dialkv/store"
 )
 
 // quiet returns an app with the given environment and no input, and what it prints.
@@ -37,7 +39,7 @@ func TestBadInputIsStatus2(t *testing.T) {
 		"check run -w nonsense", "check run --nemesis flood-of-frogs", "check run --world sim", "check run --nodes 99", "check run --clients 1", "check run --time 0.1s",
 		"check bugs --only M99", "check bugs --runs 0", "check bugs --runs 101", "check bugs --trial 999", "check bugs M4", "check replay", "check replay nosuch.jsonl", "lab nonsense", "lab run", "lab run cap --world sim", "lab verify", "lab list x", "lab step", "lab show", "lab run ./nosuch.yaml",
 		"bench", "bench b --mix r50", "bench b --clients 0", "bench b --time 0s", "bench b --level fast",
-		"explain", "explain best", "explain default", "demo -n 2", "demo extra", "version extra", "-o yaml version", "get orders/k", "use", "run-node --id n1",
+		"explain a b", "explain best", "explain default", "demo -n 2", "demo extra", "version extra", "-o yaml version", "get orders/k", "use", "run-node --id n1",
 		"top extra", "top --interval 1ms", "top --interval 2h", "top --sort colour",
 	} {
 		dir := t.TempDir()
@@ -79,7 +81,7 @@ func TestAlmostACommand(t *testing.T) {
 		"keyspace creat x --mode cp": "kvctl keyspace create, list, show, alter, scrub, recover, delete",
 		"keyspace --mode cp":         "kvctl keyspace --help",
 		"keyspace list --mode cp":    "kvctl keyspace list --help",
-		"explain":                    "kvctl explain eventual|bounded|monotonic|read-your-writes|causal|quorum|strong [flags]",
+		"explain a b":                "kvctl explain [eventual|bounded|monotonic|read-your-writes|causal|quorum|strong] [flags]",
 	} {
 		a, _, stderr := quiet(nil)
 		a.execute(t.Context(), strings.Fields(line))
@@ -114,6 +116,21 @@ func TestEveryLevelIsExplained(t *testing.T) {
 		if status := a.execute(context.Background(), []string{"explain", level}); status != 0 || !strings.Contains(stdout.String(), "PACELC") {
 			t.Errorf("%s: status %d\n%s%s", level, status, stdout, stderr)
 		}
+	}
+}
+
+func TestExplainWithoutALevelListsAll(t *testing.T) {
+	a, stdout, stderr := quiet(nil)
+	if status := a.execute(t.Context(), []string{"explain"}); status != 0 {
+		t.Fatalf("status %d: %s", status, stderr)
+	}
+	for _, level := range store.LevelNames {
+		if !regexp.MustCompile(`(?m)^` + level + ` +\w.* +P[AC].*/E[LC]$`).MatchString(stdout.String()) {
+			t.Errorf("no row for %s in\n%s", level, stdout)
+		}
+	}
+	if !strings.Contains(stdout.String(), "\nsticky: ") {
+		t.Errorf("sticky is not defined in\n%s", stdout)
 	}
 }
 
