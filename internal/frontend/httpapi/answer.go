@@ -93,7 +93,7 @@ var hints = map[store.Code]string{
 	store.SessionUnreachable: "another node, or Kv-Level: eventual",
 	store.TooStale:           "another node, or a longer bound",
 	store.TooLarge:           "a smaller key or value",
-	store.QuotaExceeded:      "to revoke leases, or delete keys, that are not needed",
+	store.QuotaExceeded:      "revoke leases or delete keys that are not needed",
 	store.Denied:             "a user who has this permission; see kvctl role grant",
 	store.Unauthenticated:    "a certificate, or Authorization: Bearer with a token of kvctl user token NAME",
 	store.Corrupt:            "another node; the log of this one says what is damaged",
@@ -124,6 +124,9 @@ func problemOf(status int, seen *replies.Reply, err error) problem {
 
 // problem sends err as the answer. After a failed condition, seen is the current state of the key.
 func (c *call) problem(status int, seen *replies.Reply, err error) {
+	if failed := c.api.cfg.Failed; failed != nil {
+		failed(err)
+	}
 	c.discardBody()
 	if (status == http.StatusServiceUnavailable || status == http.StatusGatewayTimeout) && c.isEventSource() {
 		c.askToReconnect(err)

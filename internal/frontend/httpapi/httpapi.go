@@ -49,6 +49,8 @@ type Config struct {
 	Watches int
 	// Memory, if set, limits large requests that arrive and large answers that are sent.
 	Memory *budget.Budget
+	// Failed, if set, is called with the error of each request that fails.
+	Failed func(error)
 }
 
 // API is the HTTP handler.

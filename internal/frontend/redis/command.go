@@ -142,7 +142,7 @@ func (k *call) run() {
 	if err := k.dispatch(); err != nil {
 		err = k.explain(k.asLost(err))
 		k.noteRefusal(err)
-		k.out.fail(err)
+		k.fail(err)
 	}
 }
 
@@ -245,4 +245,12 @@ func (k *call) noteWrite(r client.Result) {
 		return
 	}
 	k.conn.acked.Store(cmp.Or(int64(r.Acked), -1-int64(r.Proof.Group.Shard)))
+}
+
+// fail replaces the answer by an error.
+func (k *call) fail(err error) {
+	if failed := k.conn.server.cfg.Failed; failed != nil {
+		failed(err)
+	}
+	k.out.fail(err)
 }

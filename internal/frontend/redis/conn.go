@@ -159,7 +159,7 @@ func (c *conn) serve(ctx context.Context) {
 			if c.txn != nil {
 				c.txn.refused = true
 			}
-			c.answer(&call{operation: operation{command: &unknown}, conn: c, reserved: c.in.take()}, func(k *call) { k.out.fail(err) })
+			c.answer(&call{operation: operation{command: &unknown}, conn: c, reserved: c.in.take()}, func(k *call) { k.fail(err) })
 		case err != nil:
 			return
 		default:
@@ -215,7 +215,7 @@ func (c *conn) hold(k *call, size int64) (done func()) {
 	}
 	if err != nil {
 		k.out.b = nil
-		k.out.fail(err)
+		k.fail(err)
 	}
 	return done
 }

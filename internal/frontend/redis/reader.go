@@ -167,7 +167,7 @@ func tooLarge(count, length, size int) error {
 	e := &store.Error{Code: store.TooLarge, Try: "several commands"}
 	switch {
 	case length > store.MaxValue:
-		e.Msg, e.Try = fmt.Sprintf("an argument has %d bytes, the limit is %d", length, store.MaxValue), "to split it over several keys"
+		e.Msg, e.Try = fmt.Sprintf("an argument has %d bytes, the limit is %d", length, store.MaxValue), "split it over several keys"
 	case count > maxArguments:
 		e.Msg = fmt.Sprintf("the command has %d arguments, the limit is %d", count, maxArguments)
 	default:

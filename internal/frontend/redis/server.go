@@ -60,6 +60,8 @@ type Config struct {
 	// Clock is the wall clock, for TIME and for keys that end at a point in time; nil is time.Now.
 	Clock  func() time.Time
 	Logger *slog.Logger
+	// Failed, if set, is called with the error of each command that fails.
+	Failed func(error)
 }
 
 // Server serves clients of Redis.

@@ -5,6 +5,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -75,6 +76,12 @@ var repeated = map[string]bool{
 	"failed to pipeline appendEntries": true,
 }
 
+// reworded replaces messages in which Raft states a guess as a fact.
+var reworded = map[string]string{
+	// Raft logs this when a check of its leadership fails, also if the followers are only unreachable.
+	"new leader elected, stepping down": "stepping down: a majority did not confirm this leader",
+}
+
 // Accept is called by the logger, on any goroutine.
 func (s *sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 	to, ok := levels[level]
@@ -86,7 +93,8 @@ func (s *sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 			args[i] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
 		}
 	}
-	switch msg = name + ": " + msg; to {
+	msg = name + ": " + cmp.Or(reworded[msg], msg)
+	switch to {
 	case slog.LevelWarn:
 		s.log.Warn(msg, args...)
 	case slog.LevelInfo:

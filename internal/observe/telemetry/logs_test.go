@@ -20,14 +20,15 @@ func TestRaftSpeaksThroughSlog(t *testing.T) {
 	raft.Info("entering follower state")
 	raft.Warn("heartbeat timeout reached", "last-leader", hclog.Fmt("%s!", "n1"))
 	raft.Error("failed to heartbeat to", "peer", "n2")
+	raft.Warn("new leader elected, stepping down")
 	raft.Named("snapshots").Error("failed to take snapshot", "error", "disk")
 	got := out.String()
-	for _, want := range []string{`level=INFO msg="raft: heartbeat timeout reached" group=7/0 last-leader=n1!`, `level=WARN msg="raft.snapshots: failed to take snapshot"`} {
+	for _, want := range []string{`level=INFO msg="raft: heartbeat timeout reached" group=7/0 last-leader=n1!`, `level=WARN msg="raft.snapshots: failed to take snapshot"`, "a majority did not confirm"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s is not in\n%s", want, got)
 		}
 	}
-	for _, unwanted := range []string{"entering follower", "failed to heartbeat"} {
+	for _, unwanted := range []string{"entering follower", "failed to heartbeat", "new leader"} {
 		if strings.Contains(got, unwanted) {
 			t.Errorf("%s is in\n%s", unwanted, got)
 		}

@@ -207,6 +207,7 @@ var (
 type metrics struct {
 	requests *telemetry.Requests
 	limited  telemetry.Limited
+	rejected telemetry.Limited // requests, by protocol; only for the log
 	replicas replicas.Counters
 	admin    admin.Counters
 	panics   atomic.Uint64

@@ -89,7 +89,7 @@ func Open(cfg Config) (*Node, error) {
 		RedisKeyspace: cfg.Network.RedisKeyspace, PlainHTTP: cfg.Network.PlainHTTP, AllowFaults: cfg.AllowFaults, PageJudge: cfg.PageJudge,
 		Hosts: cfg.Network.HTTPHosts, Endpoint: n.endpoint, Certs: n.certs, RPC: n.services(), Files: n.files, Buffers: n.buffers,
 		Memory: cfg.Memory, Health: n.Health, APHealth: n.APHealth, Metrics: n.Metrics(), Profiles: cfg.Profiles,
-		Limited: n.limited, Clock: n.cfg.Clock, Logger: cfg.Logger,
+		Limited: n.limited, Failed: n.logOverload, Clock: n.cfg.Clock, Logger: cfg.Logger,
 	})
 	if err != nil {
 		return nil, errors.Join(err, n.endpoint.Close())
@@ -262,6 +262,7 @@ func (n *Node) serve(ctx context.Context) error {
 		n.placement.CloseActors,
 		func(ctx context.Context) error { return n.member.RenewIdentity(ctx, n.catalog, n.members) },
 		n.watchCerts,
+		n.watchDisk,
 		n.links.Watch,
 		n.quotas.Run,
 		n.migrations.AbortOrphans,

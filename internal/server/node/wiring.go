@@ -29,6 +29,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/topology"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/membership"
 	"github.com/dialkv/dialkv/store"
@@ -191,6 +192,9 @@ func (n *Node) services() rpc.Config {
 		CheckQuota: func(k shard.Keyspace) error { return n.quotas.Check(k) },
 		Served: func(s rpc.Served) {
 			n.metrics.requests.Served(s.Keyspace, s.Op, s.Level, s.Err, string(s.Limit), s.Took)
+			if s.Err != nil {
+				n.logOverload("grpc", s.Err)
+			}
 		},
 		Begin: n.tracing.Begin, Tap: n.cfg.Tap.Port(n.cfg.Node),
 		Panicked: func(ctx context.Context, value any, stack []byte) {
@@ -233,19 +237,19 @@ type majority struct {
 func (m majority) Get(ctx context.Context, key string) ([]byte, uint64, error) {
 	item, err := m.keyspace.Get(protocol.WithoutUser(ctx), key, client.At(store.Strong)) // the call of any user may need it
 	if err != nil || !item.Found {
-		return nil, 0, err
+		return nil, 0, catalogError(err)
 	}
 	return item.Value, item.Revision, nil
 }
 
 func (m majority) Put(ctx context.Context, key string, value []byte, cond store.Condition) error {
 	_, err := m.keyspace.Write(ctx, store.Command{Op: store.Put, Key: key, Value: value, If: cond})
-	return err
+	return catalogError(err)
 }
 
 func (m majority) Delete(ctx context.Context, key string, revision uint64) error {
 	_, err := m.keyspace.Delete(ctx, key, client.IfRevision(revision))
-	return err
+	return catalogError(err)
 }
 
 func (m majority) Write(ctx context.Context, c store.Command) (store.Result, error) {
@@ -253,5 +257,17 @@ func (m majority) Write(ctx context.Context, c store.Command) (store.Result, err
 	if err != nil {
 		return store.Result{}, err
 	}
-	return m.keyspace.Write(ctx, c, client.In(session))
+	result, err := m.keyspace.Write(ctx, c, client.In(session))
+	return result, catalogError(err)
+}
+
+// catalogError rewords the error of a call that the catalog's majority did not serve. Its receiver has asked for
+// something else, such as a new keyspace, and cannot choose the consistency level of that call.
+func catalogError(err error) error {
+	if !errors.Is(err, store.Unavailable) {
+		return err
+	}
+	e := storeerr.Copy(err)
+	e.Op, e.Msg, e.Try = "", "the catalog is unavailable: "+e.Msg, "kvctl doctor"
+	return e
 }

@@ -18,6 +18,7 @@ func (s *Servers) ServeRedis(ctx context.Context) error {
 	server := redis.NewServer(redis.Config{
 		Node: s.cfg.Node, Keyspace: s.cfg.RedisKeyspace, Tokens: s.cfg.Certs != nil, Act: s.actFor, Memory: s.cfg.Buffers, Logger: s.cfg.Logger,
 		CheckWriter: s.cfg.RPC.CheckWriter, Scripts: &s.scripts, Clock: s.cfg.Clock,
+		Failed:          func(err error) { s.cfg.Failed("redis", err) },
 		DefaultKeyspace: func() string { return s.backend.Load().Catalog.DefaultKeyspace() },
 		Client: func() *client.Client {
 			if b := s.backend.Load(); b != nil {

@@ -55,7 +55,9 @@ type Config struct {
 	Profiles http.Handler // may be nil
 	// Limited is called when a connection is closed or refused because of a limit.
 	Limited func(limit, remote string)
-	Logger  *slog.Logger
+	// Failed is called with the error of each request that fails in the HTTP API ("http") or the Redis protocol ("redis").
+	Failed func(protocol string, err error)
+	Logger *slog.Logger
 }
 
 // Backend is the way into the cluster, which exists once the node has joined it.
@@ -267,6 +269,7 @@ func (s *Servers) ServeAPI(ctx context.Context) error {
 	s.cfg.Logger.Info("serving the HTTP API", "node", s.cfg.Node, "url", scheme(s.api)+s.reachable(s.api)+"/v1")
 	handler := httpapi.New(httpapi.Config{
 		Enter: s.enterAPI, Open: s.cfg.Certs == nil, Hosts: s.hosts(), Memory: s.cfg.Buffers, Watches: watches,
+		Failed: func(err error) { s.cfg.Failed("http", err) },
 	})
 	return s.serveHTTP(ctx, s.api, handler, "the HTTP API")
 }

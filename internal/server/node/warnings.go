@@ -1,0 +1,53 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+// logOverload logs a request that was rejected as Overloaded, and ignores other errors. During an overload it logs one
+// line every few seconds for each protocol, with the number of requests since the previous line.
+func (n *Node) logOverload(protocol string, err error) {
+	if !errors.Is(err, store.Overloaded) {
+		return
+	}
+	if count := n.metrics.rejected.Count(protocol); count > 0 {
+		n.cfg.Logger.Warn("requests are rejected as Overloaded",
+			"node", n.cfg.Node, "protocol", protocol, "requests", count, "reason", store.AsError(err).Msg)
+	}
+}
+
+const (
+	diskCheck = 10 * time.Second
+	// The node warns when less than lowDisk of its disk is free. The warning ends at ampleDisk, so that compactions
+	// near the limit do not repeat it.
+	lowDisk, ampleDisk = 0.10, 0.12
+)
+
+// watchDisk warns when the disk has little free space, and again each time that space has halved, until ctx ends.
+func (n *Node) watchDisk(ctx context.Context) error {
+	warnBelow := lowDisk
+	for range sleep.Ticks(ctx, diskCheck) {
+		disk := n.engine.DiskSpace()
+		if disk.Total == 0 { // it cannot be measured
+			continue
+		}
+		share := float64(disk.Free) / float64(disk.Total)
+		attrs := []any{"node", n.cfg.Node, "data", n.cfg.Data, "free", format.Bytes(disk.Free), "percent", fmt.Sprintf("%.1f", 100*share)}
+		switch {
+		case share < warnBelow:
+			n.cfg.Logger.Warn("the disk has little free space, and the node stops if it becomes full", attrs...)
+			warnBelow = share / 2
+		case share >= ampleDisk && warnBelow < lowDisk:
+			n.cfg.Logger.Info("the disk has enough free space again", attrs...)
+			warnBelow = lowDisk
+		}
+	}
+	return nil
+}
