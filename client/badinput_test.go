@@ -181,7 +181,7 @@ func TestSeedsThatSpeakSomethingElseAreUnavailable(t *testing.T) {
 		"TLS":    {"did not respond like a dialkv node", otherAddress},
 		"gRPC":   {"did not respond like a dialkv node", otherAddress},
 		"silent": {"cannot be reached", "whether the address is right"},
-		"nobody": {"nothing listens at 127.0.0.1:", "to start the node"},
+		"nobody": {"nothing listens at 127.0.0.1:", "start the node"},
 	} {
 		t.Run(kind, func(t *testing.T) {
 			before := goleak.IgnoreCurrent()

@@ -89,23 +89,26 @@ func (k *call) reason(last *store.Error) (why, try string) {
 		return k.c.isLocal(node) || router.Addr(node) == "" || router.Rank(node) != health.Silent
 	}
 	silent := slices.DeleteFunc(slices.Sorted(slices.Values(members)), responds)
-	who, evidence := "the client", " ("+format.List(silent)+" do not respond)"
+	who, evidence := "the client", format.List(silent)+" do not respond"
 	if k.c.local != nil {
 		who = k.c.local.Node()
 	}
 	if len(silent) == 1 {
-		evidence = " (" + silent[0] + " does not respond)"
+		evidence = silent[0] + " does not respond"
 	}
 	needsMajority := k.need().Class&health.Majority != 0 || k.op == "watch" && k.keyspace.Mode == store.CP
+	lacksMajority := needsMajority && 2*len(silent) >= len(members) && len(members) > 1
 	switch r := k.reported; {
 	case len(members) == 0:
 	case r == nil && !responds(leader) && k.c.cfg.Dial == nil: // the address may be wrong for this client
 		last.Node = leader
 		return "the leader " + leader + " cannot be reached at " + router.Addr(leader), hint.NodeUnreachable.For(hint.Go)
 	case r == nil && len(silent) == len(members) && len(members) > 1:
-		return who + " cannot reach any replica" + evidence, cmp.Or(last.Try, "kvctl cluster status, then start the nodes or repair the network")
-	case needsMajority && 2*len(silent) >= len(members) && len(members) > 1:
-		return who + " cannot reach a majority" + evidence, k.majorityHint()
+		return who + " cannot reach any replica (" + evidence + ")", "kvctl cluster status, then start the nodes or repair the network"
+	case lacksMajority && k.c.local == nil: // a client is no replica, so it has no side
+		return fmt.Sprintf("%s, and the call needs %d of the %d replicas", evidence, len(members)/2+1, len(members)), k.majorityHint()
+	case lacksMajority:
+		return who + " cannot reach a majority (" + evidence + ")", k.majorityHint()
 	case r != nil && r.MaybeApplied() == last.MaybeApplied():
 		return r.Why(), r.Try
 	case !responds(leader):

@@ -55,7 +55,7 @@ func CheckField(field string) error {
 // CheckValue accepts at most MaxValue bytes.
 func CheckValue(value []byte) error {
 	if len(value) > MaxValue {
-		return &Error{Code: TooLarge, Msg: fmt.Sprintf("the value has %d bytes, the limit is %d", len(value), MaxValue), Try: "split it over several keys, or keep it elsewhere and store where"}
+		return &Error{Code: TooLarge, Msg: fmt.Sprintf("the value has %d bytes, the limit is %d", len(value), MaxValue), Try: "split it over several keys, or store it elsewhere and put its address here"}
 	}
 	return nil
 }

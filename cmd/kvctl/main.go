@@ -73,7 +73,7 @@ func (a *app) spareRoot(demo localcluster.Cluster) *cobra.Command {
 
 // execute runs one command line and returns the exit status.
 func (a *app) execute(ctx context.Context, args []string) int {
-	a.ui.Output, a.ui.Explain = guessOutput(args), false
+	a.ui.Output, a.ui.Explain, a.ui.Diagnose = guessOutput(args), false, nil
 	a.target.Context = ctx
 	root := a.root()
 	data.AllowBarePrefix(root, args, func() *cobra.Command { return a.spareRoot(a.target.Demo) })
@@ -112,11 +112,12 @@ func (a *app) root() *cobra.Command {
 		Version:       built().String(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			if err := a.checkGlobalFlags(cmd); err != nil {
 				return err
 			}
 			a.began = true
+			a.ui.Diagnose = func(err error) error { return a.target.Diagnose(cmd.Context(), requestOf(cmd, args), err) }
 			return nil
 		},
 	}

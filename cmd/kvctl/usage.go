@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -95,6 +97,21 @@ var noCluster = []string{
 	"lab list", "lab show", "lab new", "lab verify", "lab schema", "lab grade", "check replay", "check compare", "check pairs", "cluster list", "use", "explain",
 	"snapshot verify", "backup verify", "cert ca", "cert node", "cert client", "cert show", "cert rotate ca", "version",
 	"lab exercise", "check list",
+}
+
+// atomicCommands lists the commands that make one change in one request.
+var atomicCommands = []string{
+	"keyspace create", "keyspace delete", "user add", "user remove", "user token", "role grant", "role revoke",
+}
+
+// requestOf describes a command for its error. It includes only the first argument, which names the object.
+func requestOf(cmd *cobra.Command, args []string) target.Request {
+	r := target.Request{Name: strings.TrimPrefix(cmd.CommandPath(), "kvctl ")}
+	r.Atomic = slices.Contains(atomicCommands, r.Name)
+	if len(args) > 0 {
+		r.Name += " " + format.Shorten(args[0], store.MaxName)
+	}
+	return r
 }
 
 // checkGlobalFlags returns Invalid if the global flags have wrong values or do not suit the command.

@@ -348,7 +348,7 @@ func sinceOf(q store.WatchQuery) (since codec.Need, given bool, err error) {
 	case q.From > 1:
 		return since, false, &store.Error{
 			Code: store.Invalid, Msg: fmt.Sprintf("the watch begins at revision %d, and an ap keyspace has no revisions", q.From),
-			Try: "to resume after an earlier read or watch, or from 1 for the whole log",
+			Try: "resume after an earlier read or watch, or from 1 for the whole log",
 		}
 	}
 	return since, q.From == 1, nil

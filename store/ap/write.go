@@ -221,7 +221,7 @@ func (r *Replica) replicated(ctx context.Context, op string, d causal.Dot, w sto
 			cause = state.ErrStopped
 		}
 		e := r.fault(store.NotReplicated, op, fmt.Sprintf("w=%v needs %d replicas, and only %s stored it in time",
-			w, result.Wanted, format.List(slices.Sorted(slices.Values(append(holders, r.cfg.Node))))), "waiting, or a later read; do not repeat the write")
+			w, result.Wanted, format.List(slices.Sorted(slices.Values(append(holders, r.cfg.Node))))), "wait, and read it later; do not repeat the write")
 		e.Cause = fmt.Errorf("write %s: %w", d, cause)
 		return e
 	}

@@ -131,10 +131,15 @@ func (cc *Conn) Unreachable(cause error) error {
 	case certs.Plain(cause):
 		out.Code, out.Msg, out.Cause = store.Unauthenticated, e.String()+" does not use TLS", nil
 		out.Try = hint.NodeWithoutTLS.For(hint.Go)
-	case !cc.pool.cfg.Sockets: // the address need not be that of a socket
 	case e.Seed == "":
-		out.Msg += " at " + cc.pool.cfg.Addr(e.Node)
-		out.Try = hint.NodeUnreachable.For(hint.Go)
+		if cc.pool.cfg.Sockets { // otherwise the address need not be that of a socket
+			out.Msg += " at " + cc.pool.cfg.Addr(e.Node)
+			out.Try = hint.NodeUnreachable.For(hint.Go)
+		}
+		if oserr.Refused(cause) { // waiting longer would not help
+			out.Try = "start " + e.Node + ", or use another node; if it has exited, its log says why"
+		}
+	case !cc.pool.cfg.Sockets:
 	case oserr.Refused(cause):
 		out.Msg, out.Cause = "nothing listens at "+e.Seed, syscall.ECONNREFUSED // without the address, which is in the message
 		out.Try = hint.NothingListens.For(hint.Go)

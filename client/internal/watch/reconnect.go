@@ -51,7 +51,7 @@ func (r *reconnector) noteOutage(cause error) {
 	r.downSince = time.Now()
 	r.report(&store.Error{
 		Code: store.Unavailable, Op: "watch", Keyspace: r.keyspace, Group: r.group, Cause: cause,
-		Msg: fmt.Sprintf("no node has served the watch for %v; it keeps trying", outageAfter), Try: "to keep waiting: no change is lost",
+		Msg: fmt.Sprintf("no node has served the watch for %v; it keeps trying", outageAfter), Try: "keep waiting: no change is lost",
 	})
 }
 

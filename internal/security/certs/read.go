@@ -146,7 +146,7 @@ func read(dir string) (*content, error) {
 	case now.After(chain[0].NotAfter):
 		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the certificate in %s expired on %s", path, chain[0].NotAfter.Format(time.DateOnly)), Try: "a new one: kvctl cert node or kvctl cert client"}
 	case now.Before(chain[0].NotBefore):
-		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the certificate in %s is not valid before %s", path, chain[0].NotBefore.Format(time.RFC3339)), Try: "to check the clock of this machine"}
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the certificate in %s is not valid before %s", path, chain[0].NotBefore.Format(time.RFC3339)), Try: "check the clock of this machine"}
 	}
 	verified, err := chain[0].Verify(x509.VerifyOptions{
 		Roots: c.roots, Intermediates: poolOf(chain[1:]), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},

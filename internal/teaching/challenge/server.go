@@ -134,7 +134,7 @@ type actRequest struct {
 func (s *Server) act(ctx context.Context, r actRequest) (*attemptView, error) {
 	i := slices.IndexFunc(s.open, func(a *openAttempt) bool { return a.id == r.Attempt })
 	if i < 0 {
-		return nil, &store.Error{Code: store.NotFound, Msg: "this attempt has ended", Try: "to start again"}
+		return nil, &store.Error{Code: store.NotFound, Msg: "this attempt has ended", Try: "start again"}
 	}
 	a := s.open[i]
 	s.open = slices.Delete(s.open, i, i+1)

@@ -4,21 +4,24 @@ package hint
 var (
 	NoLeaderQuorum = define(texts{
 		Wire:  "a node on the majority side, a longer --timeout, or --level eventual",
-		Go:    "a node on the majority side, a later deadline or a longer client.WithTimeout, or client.At(client.Eventual)",
-		HTTP:  "a node on the majority side, a longer Kv-Timeout, or Kv-Level: eventual",
-		Redis: "a node on the majority side, or a read at the level eventual",
+		Kvctl: "another node, a longer --timeout, or --level eventual; kvctl doctor looks for the cause",
+		Go:    "another node, a later deadline or a longer client.WithTimeout, or client.At(client.Eventual); kvctl doctor looks for the cause",
+		HTTP:  "another node, a longer Kv-Timeout, or Kv-Level: eventual; kvctl doctor looks for the cause",
+		Redis: "another node, or a read at the level eventual; kvctl doctor looks for the cause",
 	})
 	NoReadQuorum = define(texts{
 		Wire:  "a node on the majority side, a longer --timeout, or --level causal",
-		Go:    "a node on the majority side, a later deadline or a longer client.WithTimeout, or client.At(client.Causal)",
-		HTTP:  "a node on the majority side, a longer Kv-Timeout, or Kv-Level: causal",
-		Redis: "a node on the majority side, or a read at the level causal",
+		Kvctl: "another node, a longer --timeout, or --level causal; kvctl doctor looks for the cause",
+		Go:    "another node, a later deadline or a longer client.WithTimeout, or client.At(client.Causal); kvctl doctor looks for the cause",
+		HTTP:  "another node, a longer Kv-Timeout, or Kv-Level: causal; kvctl doctor looks for the cause",
+		Redis: "another node, or a read at the level causal; kvctl doctor looks for the cause",
 	})
 	StaleCP = define(texts{
 		Wire:  "a node on the majority side, a larger bound, or --level eventual",
-		Go:    "a node on the majority side, a larger bound, or client.At(client.Eventual)",
-		HTTP:  "a node on the majority side, a larger bound, or Kv-Level: eventual",
-		Redis: "a node on the majority side, a larger bound, or a read at the level eventual",
+		Kvctl: "another node, a larger bound, or --level eventual",
+		Go:    "another node, a larger bound, or client.At(client.Eventual)",
+		HTTP:  "another node, a larger bound, or Kv-Level: eventual",
+		Redis: "another node, a larger bound, or a read at the level eventual",
 	})
 	StaleAP = define(texts{
 		Wire:  "a larger bound, or --level causal; while a member is away, no replica can prove more",
@@ -68,10 +71,10 @@ var (
 	})
 	NoLeaderReached = define(texts{
 		Wire:  "the majority side of a cut (--at NODE), or a longer --timeout",
-		Kvctl: "a node on the majority side of the partition (--at NODE), or a longer --timeout",
-		Go:    "a node on the majority side of the partition (client.Config.At), or a later deadline or a longer client.WithTimeout",
-		HTTP:  "a node on the majority side of the partition, or a longer Kv-Timeout",
-		Redis: "a node on the majority side of the partition",
+		Kvctl: "another node (--at NODE), or a longer --timeout; kvctl doctor looks for the cause",
+		Go:    "another node (client.Config.At), or a later deadline or a longer client.WithTimeout; kvctl doctor looks for the cause",
+		HTTP:  "another node, or a longer Kv-Timeout; kvctl doctor looks for the cause",
+		Redis: "another node; kvctl doctor looks for the cause",
 	})
 )
 
@@ -200,8 +203,8 @@ var (
 	})
 	NothingListens = define(texts{
 		Wire:  "to start the node; if it runs, client.Config.Seeds with the address that it was told to listen at",
-		Kvctl: "to start the node; if it is running, --seeds with its --listen address",
-		Go:    "to start the node; if it is running, client.Config.Seeds with its listen address",
+		Kvctl: "start the node, or check that --seeds is its --listen address",
+		Go:    "start the node, or check that client.Config.Seeds has its listen address",
 	})
 	NotANode = define(texts{
 		Wire:  "client.Config.Seeds with the address that a node was told to listen at; its gossip and admin addresses are others. A node with certificates needs client.Config.Certs",
@@ -210,7 +213,8 @@ var (
 	})
 	NodeUnreachable = define(texts{
 		Wire:  "kvctl cluster status; a client must reach every node at that node's own address, or send all calls to the node behind its tunnel (--at NODE)",
-		Go:    "kvctl cluster status; a client must reach every node at that node's own address, or send all calls to the node behind its tunnel (client.Config.At)",
+		Kvctl: "kvctl cluster status; check that the node is running, and that this machine can reach its address",
+		Go:    "kvctl cluster status; check that the node is running, and that the client can reach its address",
 		HTTP:  "another node, or kvctl cluster status",
 		Redis: "another node, or kvctl cluster status",
 	})

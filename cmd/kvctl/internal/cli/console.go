@@ -31,6 +31,8 @@ type Console struct {
 	Output   string  // the value of -o: table or json
 	Explain  bool    // the value of --explain, which adds the details of an error
 	Prompt   *Prompt // the prompt of the demo's shell, which also reads answers to questions; nil outside it
+	// Diagnose, if set, returns the error that Report prints in place of the given one.
+	Diagnose func(error) error
 }
 
 // WantsJSON reports whether -o json was given.

@@ -58,6 +58,9 @@ type ErrorJSON struct {
 
 // Report prints the error that ended a command, and a hint.
 func (ui *Console) Report(err error) {
+	if ui.Diagnose != nil {
+		err = ui.Diagnose(err)
+	}
 	if ui.WantsJSON() {
 		ui.PrintJSON(struct {
 			Outcome store.Outcome `json:"outcome"`
@@ -131,7 +134,7 @@ var defaultHints = map[store.Code]string{
 	store.Unauthenticated:    "--certs with a directory that kvctl cert client has written for this cluster",
 	store.Invalid:            "the same with --help, for the allowed values and examples",
 	store.Compacted:          "the same again from the beginning",
-	store.QuotaExceeded:      "to revoke leases, or delete keys, that are not needed",
+	store.QuotaExceeded:      "revoke leases or delete keys that are not needed",
 	store.CircuitOpen:        "again in a moment, or another node with --at",
 	store.Canceled:           "the same again",
 	store.Corrupt:            "kvctl cluster logs NODE",

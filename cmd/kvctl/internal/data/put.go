@@ -70,7 +70,12 @@ func (o *operation) value(args []string) ([]byte, error) {
 	if err != nil {
 		return nil, &store.Error{Code: store.Invalid, Msg: "the value cannot be read", Cause: err, Try: "another --file"}
 	}
-	return value, store.CheckValue(value)
+	if e := store.AsError(store.CheckValue(value)); e != nil {
+		// The rest was not read, so the size is unknown.
+		e.Msg = fmt.Sprintf("%s is larger than the limit of 1 MiB for a value", cli.InputName(o.valueFile))
+		return nil, e
+	}
+	return value, nil
 }
 
 // viaShell passes standard input as an argument.

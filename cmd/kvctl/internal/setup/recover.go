@@ -1,12 +1,11 @@
 package setup
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -292,13 +291,15 @@ func readStock(path string) (node.Stock, error) {
 	invalid := func(err error) (node.Stock, error) {
 		return node.Stock{}, &store.Error{Code: store.Invalid, Msg: path + " does not describe a node", Cause: err, Try: "kvctl node recover --data DIR -o json >FILE"}
 	}
-	f, err := os.Open(path)
+	data, err := cli.ReadHead(path, maxStockBytes+1)
 	if err != nil {
 		return invalid(err)
 	}
-	defer f.Close()
+	if len(data) > maxStockBytes {
+		return invalid(fmt.Errorf("it is larger than the limit of %d MiB", maxStockBytes>>20))
+	}
 	var in recoveredJSON
-	text := transform.NewReader(io.LimitReader(f, maxStockBytes), unicode.BOMOverride(transform.Nop))
+	text := transform.NewReader(bytes.NewReader(data), unicode.BOMOverride(transform.Nop))
 	if err := json.NewDecoder(text).Decode(&in); err != nil || store.CheckName("node", in.Node) != nil || in.Cluster == "" {
 		return invalid(err)
 	}

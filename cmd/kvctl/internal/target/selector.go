@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode"
 
@@ -42,6 +43,14 @@ type Selector struct {
 	name   string   // --cluster
 	seeds  []string // --seeds
 	certs  string   // --certs
+
+	opened atomic.Pointer[openedCluster] // nil until the command has opened a cluster
+}
+
+// openedCluster identifies the cluster on which a command works.
+type openedCluster struct {
+	name   string // of a cluster of processes; otherwise ""
+	byFlag bool   // a flag has named it, so other commands need one too
 }
 
 // NewSelector returns a Selector that reads its environment variables with getenv.
@@ -117,8 +126,12 @@ func (s *Selector) Procs(own string) (*localcluster.Procs, error) {
 		return nil, noneSelected(r)
 	}
 	p, err := r.Open(name, nodeCommandLine())
-	if err != nil || s.certs == "" {
-		return p, err
+	if err != nil {
+		return nil, err
+	}
+	s.opened.Store(&openedCluster{name: name, byFlag: own != "" || s.name != ""})
+	if s.certs == "" {
+		return p, nil
 	}
 	return p, p.UseCerts(s.certs)
 }
@@ -218,6 +231,7 @@ func stopped(c localcluster.Cluster) error {
 // Open returns the selected cluster. The caller calls release.
 func (s *Selector) Open() (c localcluster.Cluster, release func() error, err error) {
 	if s.Demo != nil {
+		s.opened.Store(new(openedCluster))
 		return s.Demo, func() error { return nil }, nil // the demo closes it
 	}
 	if len(s.selectedSeeds()) > 0 {
@@ -225,6 +239,7 @@ func (s *Selector) Open() (c localcluster.Cluster, release func() error, err err
 		if err != nil {
 			return nil, nil, err
 		}
+		s.opened.Store(new(openedCluster))
 		return r, r.Release, nil
 	}
 	p, err := s.Procs("")

@@ -187,8 +187,12 @@ func newestTopology(ctx context.Context, c localcluster.Cluster) *kvpb.TopologyR
 // OnAnyNode calls ask with one node after another until one succeeds, or fails with an error other
 // than Unavailable and NotLeader. It returns the last result.
 func OnAnyNode(ctx context.Context, c localcluster.Cluster, ask func(kvpb.AdminClient) error) error {
+	nodes := majorityFirst(ReportedState(ctx, c))
+	if ctx.Err() != nil { // the nodes had no time to respond
+		return store.Expired(ctx, "the cluster")
+	}
 	last := NoneAnswers(c)
-	for _, node := range majorityFirst(ReportedState(ctx, c)) {
+	for _, node := range nodes {
 		admin, err := c.Admin(node)
 		if err != nil {
 			return err
@@ -210,7 +214,7 @@ func majorityFirst(s clusterstate.State) []string {
 	var majority, others []string
 	for _, n := range s.Nodes {
 		switch {
-		case slices.ContainsFunc(n.Status.GetReplicas(), servesCatalog):
+		case knowsCatalogLeader(n):
 			majority = append(majority, n.ID)
 		case n.Status != nil:
 			others = append(others, n.ID)
@@ -282,14 +286,16 @@ func AwaitServing(ctx context.Context, c localcluster.Cluster, k shard.Keyspace)
 // servesWithout reports whether all waiting nodes lack the catalog's majority, and each group serves on another node.
 func servesWithout(s clusterstate.State, k shard.Keyspace, waiting []string) bool {
 	return !slices.ContainsFunc(s.Nodes, func(n clusterstate.Node) bool {
-		return slices.Contains(waiting, n.ID) && slices.ContainsFunc(n.Status.GetReplicas(), servesCatalog)
+		return slices.Contains(waiting, n.ID) && knowsCatalogLeader(n)
 	}) && !slices.ContainsFunc(k.Placement, func(members []string) bool {
 		return !slices.ContainsFunc(members, func(node string) bool { return !slices.Contains(waiting, node) })
 	})
 }
 
-func servesCatalog(r *kvpb.ReplicaStatus) bool {
-	return r.GetKeyspace() == store.CatalogName && clusterstate.Serves(r)
+func knowsCatalogLeader(n clusterstate.Node) bool {
+	return slices.ContainsFunc(n.Status.GetReplicas(), func(r *kvpb.ReplicaStatus) bool {
+		return r.GetKeyspace() == store.CatalogName && clusterstate.Serves(r)
+	})
 }
 
 // NotReady returns the nodes that do not yet serve all of their groups of the keyspace.

@@ -113,7 +113,7 @@ func loadHomework(homework string, files []string) (challenge.Homework, error) {
 	case len(files) > 0:
 		return challenge.Homework{}, &store.Error{
 			Code: store.Invalid, Msg: "--homework and --challenge exclude each other",
-			Try: "to list the file of the challenge in the homework",
+			Try: "list the file of the challenge in the homework",
 		}
 	}
 	return challenge.LoadHomework(homework)

@@ -46,7 +46,7 @@ func (t *tx) commitLeases(b *engine.Batch) {
 }
 
 func noLease(id uint64) *logpb.Answer {
-	return &logpb.Answer{Code: string(store.NotFound), Msg: fmt.Sprintf("the group has no lease %d: it has ended and its keys are gone, or it was never granted here", id)}
+	return &logpb.Answer{Code: string(store.NotFound), Msg: fmt.Sprintf("lease %d has expired, was revoked, or never existed in this group", id)}
 }
 
 func fullLease(id uint64) *logpb.Answer {

@@ -39,7 +39,7 @@ func (a *Server) Access(ctx context.Context, _ *kvpb.AccessRequest) (*kvpb.Acces
 }
 
 func (a *Server) noCatalog() error {
-	return &store.Error{Code: store.Unavailable, Node: a.cfg.Node, Msg: "this node cannot reach the catalog's majority", Try: "a node on the side of the majority"}
+	return &store.Error{Code: store.Unavailable, Node: a.cfg.Node, Group: store.CatalogGroup, Msg: "this node cannot reach the catalog's majority", Try: "another node, or kvctl doctor"}
 }
 
 // SetUser adds a user or replaces the roles of one.

@@ -23,7 +23,7 @@ import (
 // spaceFactor is the disk space of a new replica for each byte of its data, which is also in its log for a while.
 const spaceFactor = 2
 
-var errNoCatalog = &store.Error{Code: store.Unavailable, Msg: "this node cannot reach the catalog's majority", Try: "kvctl cluster status"}
+var errNoCatalog = &store.Error{Code: store.Unavailable, Group: store.CatalogGroup, Msg: "this node cannot reach the catalog's majority", Try: "kvctl doctor"}
 
 // newJob checks a request and places the new groups.
 func (s *Service) newJob(ctx context.Context, r *kvpb.MigrateRequest) (_ *job, err error) {
