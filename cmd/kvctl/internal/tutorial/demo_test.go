@@ -139,6 +139,22 @@ func TestTourTellsTooLittleDataFromABrokenPromise(t *testing.T) {
 	}
 }
 
+func TestTourCountsTheKeysOfPorcupine(t *testing.T) {
+	run := func(p *check.Porcupine) tourRun {
+		return tourRun{Verdict: check.Pass, Checkers: []check.Result{{Name: "linearizable", Verdict: check.Pass, Porcupine: p}}}
+	}
+	ui, stdout, _ := quiet()
+	tour := &tour{demo: &demo{ui: ui}}
+	tour.conclude([]tourRun{run(nil)})
+	if strings.Contains(stdout.String(), "Porcupine") {
+		t.Errorf("Porcupine did not run, but: %s", stdout)
+	}
+	tour.conclude([]tourRun{run(&check.Porcupine{Keys: 5, Checked: 3, TooLarge: 2}), run(&check.Porcupine{Keys: 4, Checked: 4})})
+	if said := stdout.String(); !strings.Contains(said, "Porcupine checked 7 of 9 keys") || !strings.Contains(said, "skipped 2 keys") {
+		t.Errorf("the tour says %s", said)
+	}
+}
+
 // hand sends the requests that a person causes on the web page.
 type hand struct {
 	t      *testing.T

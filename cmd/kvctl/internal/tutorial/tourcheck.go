@@ -38,7 +38,7 @@ type tourRun struct {
 	Checkers []check.Result `json:"checkers"`
 }
 
-// tourLoads are the workloads of the tour. They check only the guarantees that its last line
+// tourLoads are the workloads of the tour. They check only the guarantees that conclude
 // reports, because the tour must end within a minute.
 var tourLoads = []string{"register", "roaming", "causal"}
 
@@ -96,7 +96,7 @@ func (t *tour) load(name string, number int64) scenario.Options {
 	return o
 }
 
-// conclude prints the verdicts over all runs on one line.
+// conclude prints the verdicts over all runs on one line, and then the share of Porcupine in them.
 func (t *tour) conclude(runs []tourRun) {
 	ops := 0
 	for _, r := range runs {
@@ -112,9 +112,27 @@ func (t *tour) conclude(runs []tourRun) {
 	verdict := func(name string) string { return t.ui.VerdictMark(judged(runs, name)) }
 	t.say("checked %d operations:  linearizable %s   causal %s   read-your-writes %s   converged %s   no lost writes %s",
 		ops, verdict("linearizable"), verdict("causal"), verdict("read-your-writes"), verdict("convergence"), verdict("durability"))
+	if p := porcupineOf(runs); p.Keys > 0 {
+		t.say("linearizable: %v", p)
+	}
 	if len(t.undecided) > 0 {
 		t.say("?: too few operations for a verdict, because this machine is busy with other programs")
 	}
+}
+
+// porcupineOf adds up the keys that Porcupine has checked in all runs.
+func porcupineOf(runs []tourRun) (sum check.Porcupine) {
+	for _, r := range runs {
+		for _, c := range r.Checkers {
+			if p := c.Porcupine; p != nil && c.Verdict != check.Invalid {
+				sum.Keys += p.Keys
+				sum.Checked += p.Checked
+				sum.Refuted += p.Refuted
+				sum.TooLarge += p.TooLarge
+			}
+		}
+	}
+	return sum
 }
 
 // linked returns the path in a form that terminals recognise as a link.
