@@ -31,8 +31,9 @@ To update this file: go test ./cmd/kvctl -run TestDoctorOutput -rewrite-doctor
 
 // checkup is a fault of a cluster in virtual time.
 type checkup struct {
-	name  string
-	fault func(*failing)
+	name   string
+	limits rpc.Limits
+	fault  func(*failing)
 	// seen, if set, adds what only sockets and processes can show, or hides that the fault was injected. Otherwise the
 	// test runs the command, and then follows its advice.
 	seen   func(*testing.T, *doctor.Examination)
@@ -112,7 +113,13 @@ var checkups = []checkup{
 		f.kvctl("put orders/k " + strings.Repeat("x", 2000))
 		f.wait(time.Second)
 	}},
-	{name: "n2 has rejected requests", seen: func(t *testing.T, e *doctor.Examination) {
+	{name: "The leader n3 rejects requests, and publishes no metrics", limits: rpc.Limits{Rate: 10}, status: true, fault: func(f *failing) {
+		orders := f.open("n1", timeout(time.Second)).Keyspace("orders")
+		clusterstate.Each(make([]int, 100), func(i, _ int) {
+			_, _ = orders.Put(f.t.Context(), fmt.Sprint("k", i), nil) // most are rejected
+		})
+	}},
+	{name: "The metrics of n2 count earlier rejections", seen: func(t *testing.T, e *doctor.Examination) {
 		e.Metrics[1] = doctortest.Metrics(t, "kv_node_shed_total 40\n")
 	}},
 	{name: "n1 is drained", fault: func(f *failing) { f.kvctl("node drain n1") }},
@@ -192,7 +199,7 @@ func withoutFigures(output string) string {
 // run returns the section of the golden file.
 func (c checkup) run(t *testing.T) (section string) {
 	linktest.Bubble(t, func(t *testing.T) {
-		f := startFailing(t, rpc.Limits{})
+		f := startFailing(t, c.limits)
 		if c.fault != nil {
 			c.fault(f)
 		}

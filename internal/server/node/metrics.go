@@ -211,6 +211,8 @@ type metrics struct {
 	replicas replicas.Counters
 	admin    admin.Counters
 	panics   atomic.Uint64
+
+	lastRejected atomic.Pointer[time.Time] // when a request was last rejected as Overloaded; only for the status
 }
 
 // scrape is what the metrics of a node are read from.

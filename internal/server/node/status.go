@@ -32,6 +32,9 @@ func (n *Node) status() *kvpb.StatusResponse {
 		Encrypted: n.certs != nil, AcceptsPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Rights: true, Users: n.catalog.HasUsers(), Catalog: n.catalog.Topology().Revision, GossipKeys: n.gossipKeys.Used().Number,
 		Format: protocol.ToFormat(step), UpgradeStep: uint32(step), NewestVersion: uint32(clusterversion.Newest),
 	}
+	if health.Ready { // otherwise the reasons say why it is not
+		resp.Reasons = append(resp.Reasons, n.overloadWarnings()...)
+	}
 	resp.Balancing, resp.Disk, resp.Failures = n.balancer.Progress(), n.replicas.DiskSpace(), n.replicas.Failures()
 	resp.MemoryBytes, resp.MemoryDataBytes = uint64(n.cfg.Memory), n.replicas.SizeInMemory()
 	syncTime, slow := n.placement.Disk()

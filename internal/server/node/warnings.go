@@ -8,19 +8,34 @@ import (
 
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
-// logOverload logs a request that was rejected as Overloaded, and ignores other errors. During an overload it logs one
-// line every few seconds for each protocol, with the number of requests since the previous line.
+// logOverload records a request that was rejected as Overloaded, and ignores other errors. During an overload it logs
+// one line every few seconds for each protocol, with the number of requests since the previous line.
 func (n *Node) logOverload(protocol string, err error) {
 	if !errors.Is(err, store.Overloaded) {
 		return
 	}
+	n.metrics.lastRejected.Store(new(time.Now()))
 	if count := n.metrics.rejected.Count(protocol); count > 0 {
 		n.cfg.Logger.Warn("requests are rejected as Overloaded",
 			"node", n.cfg.Node, "protocol", protocol, "requests", count, "reason", store.AsError(err).Msg)
 	}
+}
+
+// overloadMemory is how long the status of a node reports a rejection.
+const overloadMemory = 10 * time.Second
+
+// overloadWarnings returns a warning if the node has recently rejected a request as Overloaded.
+func (n *Node) overloadWarnings() []string {
+	last := n.metrics.lastRejected.Load()
+	if last == nil || time.Since(*last) > overloadMemory {
+		return nil
+	}
+	what := fmt.Sprintf("requests were rejected as Overloaded in the last %v", overloadMemory)
+	return []string{hint.Attach(what, "send fewer requests, or raise the limit that the log names")}
 }
 
 const (
