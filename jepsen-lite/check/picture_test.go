@@ -1,12 +1,29 @@
 package check
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 )
+
+func TestExcerptShowsTheViolationOfTheWitness(t *testing.T) {
+	var rows []string
+	for round := range 20 {
+		seen := round
+		if round == 3 || round == 15 {
+			seen = round - 1
+		}
+		rows = append(rows, fmt.Sprintf("a %d-%d put x v%d", 4*round+1, 4*round+2, round), fmt.Sprintf("b %d-%d get x v%d", 4*round+3, 4*round+4, seen))
+	}
+	h := checktest.Script(t, "cp", strings.Join(rows, "\n"))
+	if order := OrderOf(h, "ks", "x", []int64{29, 31, 32}); !slices.Equal(order.Lost, []int64{32}) {
+		t.Errorf("the order ends at %v, want the second stale read", order.Lost)
+	}
+}
 
 // An excerpt must neither invent a violation nor lose the one that the checker has found.
 func TestExcerptOfALongKeyHasTheVerdictOfTheWhole(t *testing.T) {

@@ -15,14 +15,15 @@ import (
 
 const (
 	pictureOps = 120 // acts in a Picture, at most
+	fewOps     = 20  // acts up to which a Picture has all
 	neighbours = 8   // acts that are added to a counterexample, at most
 
-	neighbourTimeout = 50 * time.Millisecond // of the search that admits one of them
+	trialTimeout = 50 * time.Millisecond // of a search that tries an excerpt
 )
 
 // excerpt returns the acts of the witness with some neighbours, or else the first acts. byCall is sorted by Call.
 func excerpt(byCall []record.Act, witness []int64) []record.Act {
-	if len(byCall) <= pictureOps {
+	if len(byCall) <= fewOps {
 		return byCall
 	}
 	var proof []int
@@ -35,7 +36,7 @@ func excerpt(byCall []record.Act, witness []int64) []record.Act {
 		return beginning(byCall)
 	}
 	part := withWriters(byCall, slices.Concat(proof, neighboursOf(byCall, proof)))
-	if len(part) > pictureOps { // many writes have the same value
+	if len(part) > pictureOps || porcupineCheck(part, trialTimeout) == linearize.Linearizable { // the witness does not suffice
 		return beginning(byCall)
 	}
 	return part
@@ -43,6 +44,9 @@ func excerpt(byCall []record.Act, witness []int64) []record.Act {
 
 // beginning returns the history as it was when pictureOps acts had been called. Acts in progress have no outcome.
 func beginning(byCall []record.Act) (part []record.Act) {
+	if len(byCall) <= pictureOps {
+		return byCall
+	}
 	now := byCall[pictureOps].Call
 	for _, a := range byCall[:pictureOps] {
 		switch {
@@ -65,7 +69,7 @@ func neighboursOf(byCall []record.Act, proof []int) (chosen []int) {
 			continue
 		}
 		part := withWriters(byCall, slices.Concat(others, chosen, []int{i}))
-		if len(part) < pictureOps && porcupineCheck(part, neighbourTimeout) == linearize.Linearizable {
+		if len(part) < pictureOps && porcupineCheck(part, trialTimeout) == linearize.Linearizable {
 			chosen = append(chosen, i)
 		}
 	}

@@ -28,8 +28,8 @@ type Picture struct {
 	info  porcupine.LinearizationInfo
 }
 
-// PictureOf searches for the longest order for up to two seconds. Of a key with more than pictureOps
-// acts, it searches only an excerpt.
+// PictureOf searches for the longest order for up to two seconds. Of a key with many acts, it searches
+// only an excerpt.
 func PictureOf(r *record.Record, k record.Ref, witness []int64) Picture {
 	all := sortedActs(r, k)
 	acts := excerpt(all, witness)
