@@ -19,7 +19,7 @@ import (
 const pictureLesson = "quorum"
 
 // insideLessons are the lessons that look inside the replicas.
-var insideLessons = []string{"raft-log", "version-vectors"}
+var insideLessons = []string{"raft-log", "version-vectors", "election"}
 
 // Every scene of the main path, and of the lessons that look inside, is readable on a projector and on a phone, before and after its answer.
 func TestEveryScene(t *testing.T) {

@@ -34,8 +34,7 @@ method:
   - votes: {key: menu/today, at-least: 3}
     tolerance: {leader: n1}
 
-  - clear: true
-    say: >-
+  - say: >-
       n1 is cut off, so its heartbeats stop arriving. The first follower to time out becomes a candidate. It begins
       a new term, votes for itself, and asks the others for their votes. If nobody wins, another term follows.
     isolate: n1
@@ -58,6 +57,7 @@ method:
         of the new leader. No election is needed.
     heal: {}
   - converged: {keyspace: menu, within: 30s}
+  - get: {client: Ada, at: n1, key: menu/today, level: strong, timeout: 20s}
   - inside: menu/today
     tolerance: {n1: {role: follower}}
 
@@ -75,8 +75,7 @@ method:
 
   # A candidate begins a term after a majority has granted it a pre-vote, and stores the term before it asks for votes.
   # The disks hold n2 and n3 at that write. A disk that stalls for 10 s would stop its replica.
-  - clear: true
-    say: >-
+  - say: >-
       A tie depends on chance, so we force one. The four nodes meet, and n2 and n3 begin the same term. Slow
       disks hold back their requests for votes, until n2 reaches only n4, and n3 only n5.
     slow-disk: {node: "n2,n3", by: 9s}
@@ -88,7 +87,8 @@ method:
     votes: {key: menu/today, at-least: 4}
     tolerance: {votes: {n2: [n2, n4], n3: [n3, n5]}, leader: null}
 
-  - predict:
+  - clear: true
+    predict:
       ask: This is a split vote. No candidate has more votes than n2. Bob reads there, at level strong. What does he get?
       choices:
         - {text: curry, if: {value: curry}}
@@ -101,8 +101,7 @@ method:
     get: {client: Bob, at: n2, key: menu/today, level: strong, timeout: 1s}
     tolerance: {code: Unavailable}
 
-  - clear: true
-    predict:
+  - predict:
       ask: Now n2 reaches n4 and n5, so three nodes are connected. But n5 has voted for n3. Can n2 become the leader?
       choices:
         - {text: "yes, in the same term as n3", if: {leader: n2, behind: {n3: null}}}

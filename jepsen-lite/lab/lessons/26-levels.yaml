@@ -73,8 +73,8 @@ method:
         - {text: an error, if: {outcome: fail}}
       answer: 6pm
       why: >-
-        Ada's session names her write, so n3 waits for it, and then passes her read on. Bob has written nothing, so this
-        level guarantees him nothing. He sees the news without its cause.
+        Ada's session names her write, so n3 passes her read on after a wait, and she gets 8pm. Bob has written nothing,
+        so this level guarantees him nothing. He sees the news without its cause.
     get: {session: Ada, at: n3, key: party/time, level: read-your-writes, timeout: 10s}
   - get: {session: Bob, at: n2, key: party/news, level: read-your-writes}
   - get: {session: Bob, at: n3, key: party/time, level: read-your-writes}
