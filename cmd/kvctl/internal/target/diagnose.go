@@ -1,7 +1,6 @@
 package target
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,7 +41,7 @@ func (s *Selector) Diagnose(ctx context.Context, r Request, err error) error {
 	}
 	var o outage
 	if opened.byFlag {
-		o.flag = " --cluster " + opened.name
+		o.flags = []string{"--cluster", opened.name}
 	}
 	_ = s.WithNamed(opened.name, func(c localcluster.Cluster) (err error) { // without a state, the error keeps its reason
 		o.state, err = Survey(ctx, c)
@@ -68,8 +67,16 @@ func isGeneric(e *store.Error) bool {
 // outage is the state of a cluster just after a command has failed.
 type outage struct {
 	state clusterstate.State
-	flag  string // selects the cluster in an advised command
+	flags []string // select the cluster in an advised command
 }
+
+// kvctl returns the step that runs a command on this cluster.
+func (o outage) kvctl(args ...string) advice.Step {
+	return advice.Kvctl(slices.Concat(args, o.flags)...)
+}
+
+// doctor advises to run kvctl doctor. That only shows something, so it is no step.
+func (o outage) doctor() advice.Advice { return advice.Text(o.kvctl("doctor").String()) }
 
 // absent returns the nodes that do not respond.
 func (o outage) absent() []clusterstate.Node {
@@ -87,9 +94,10 @@ func (o outage) dataError(e *store.Error) error {
 	switch {
 	case entry >= 0:
 		node := []clusterstate.Node{stopped[entry]}
-		e.Msg, e.Try = describeAbsent(node), o.revive(node)+", or the same without --at"
+		e.Msg = describeAbsent(node)
+		return advice.Format("%v, or the same without --at", o.revive(node)).On(e)
 	case len(stopped) > 0 && 2*len(stopped) >= len(o.state.Nodes):
-		e.Try = o.revive(stopped)
+		return o.revive(stopped).On(e)
 	}
 	return e
 }
@@ -97,7 +105,7 @@ func (o outage) dataError(e *store.Error) error {
 // commandError returns the error of a command that is no data call. It appends progress to the reason.
 func (o outage) commandError(r Request, e *store.Error, progress string) error {
 	e = storeerr.Copy(e)
-	why, try := e.Why(), "kvctl doctor"+o.flag
+	why, try := e.Why(), o.doctor()
 	absent := o.absent()
 	switch {
 	case len(absent) == len(o.state.Nodes), slices.ContainsFunc(o.state.Nodes, knowsCatalogLeader):
@@ -115,11 +123,10 @@ func (o outage) commandError(r Request, e *store.Error, progress string) error {
 	case r.Atomic:
 		effect = " Nothing was changed."
 	}
-	e.Try = try
 	if e.MaybeApplied() {
-		e.Try += "; check what was changed before you repeat the command"
+		try = advice.Format("%v; check what was changed before you repeat the command", try)
 	}
-	return &failedCommand{e, fmt.Sprintf("%s: %s %s: %s.%s", e.Code, r.Name, result, strings.TrimSuffix(why, ".")+progress, effect)}
+	return &failedCommand{try.On(e), fmt.Sprintf("%s: %s %s: %s.%s", e.Code, r.Name, result, strings.TrimSuffix(why, ".")+progress, effect)}
 }
 
 // failedCommand is a store.Error whose message names a command of kvctl.
@@ -153,23 +160,31 @@ func describeAbsent(nodes []clusterstate.Node) string {
 }
 
 // revive returns the commands that bring back nodes that do not respond, or kvctl doctor if it takes more than that.
-func (o outage) revive(nodes []clusterstate.Node) string {
-	var steps []string
+func (o outage) revive(nodes []clusterstate.Node) advice.Advice {
+	var parts []advice.Advice
 	for _, n := range nodes {
 		switch {
 		case n.Refusal != "":
-			return "kvctl doctor" + o.flag
+			return o.doctor()
 		case slices.Contains(n.Reasons, clusterstate.DiskFull):
-			steps = append(steps, "free space on the full disk of "+n.ID)
+			parts = append(parts, advice.Room(n.ID).As("free space on the full disk of "+n.ID))
 		}
 	}
 	if paused := inState(nodes, clusterstate.Paused); len(paused) > 0 {
-		steps = append(steps, "kvctl node resume "+strings.Join(paused, " ")+o.flag)
+		parts = append(parts, o.kvctl(append([]string{"node", "resume"}, paused...)...).Advice())
 	}
 	if down := inState(nodes, clusterstate.Down); len(down) > 0 {
-		steps = append(steps, "kvctl node start "+strings.Join(down, " ")+o.flag)
+		command := o.kvctl(append([]string{"node", "start"}, down...)...)
+		parts = append(parts, advice.BringBack(down...).As(command.String()))
 	}
-	return cmp.Or(strings.Join(steps, ", then "), "kvctl doctor"+o.flag)
+	if len(parts) == 0 {
+		return o.doctor()
+	}
+	all := parts[len(parts)-1]
+	for _, part := range slices.Backward(parts[:len(parts)-1]) {
+		all = part.Steps[0].Before(all.Steps[0]).As(part.Text + ", then " + all.Text)
+	}
+	return all
 }
 
 // inState returns the names of the nodes that are in a state.
