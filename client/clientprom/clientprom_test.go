@@ -144,6 +144,7 @@ func everything(t *testing.T) map[string]float64 {
 	observe.Retry(client.RetryEvent{})
 	observe.Retry(client.RetryEvent{Refused: true})
 	observe.Rejected("n1", "orders")
+	observe.Rejection(client.RejectionEvent{Cause: client.RejectedByAdmission})
 	observe.Breaker(client.BreakerEvent{Node: "n1", To: client.CircuitOpen})
 	observe.Fallback(client.FallbackEvent{Kind: client.FallbackLast})
 	observe.Hedge(client.HedgeEvent{Won: true})
@@ -160,7 +161,7 @@ func TestEveryMetricIsInTheReference(t *testing.T) {
 		t.Fatal(err)
 	}
 	told := everything(t)
-	if len(told) != 14 || told["kv_client_breaker_state"] != 2 {
+	if len(told) != 15 || told["kv_client_breaker_state"] != 2 {
 		t.Errorf("%v", told)
 	}
 	for name, n := range told {
