@@ -146,7 +146,7 @@ func TestLapseLastsUntilItIsConfirmed(t *testing.T) {
 		if conn.Lapsed() {
 			t.Error("it has lapsed early")
 		}
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		send(HTTP2.ping)
 		if !conn.Lapsed() {
 			t.Error("bytes that may have waited in a buffer have ended the lapse")
