@@ -21,7 +21,7 @@ func TestAPIIsUnavailableUntilTheNodeHasJoined(t *testing.T) {
 	defer endpoint.Close()
 	s, err := Listen(Config{
 		Node: "n1", API: "127.0.0.1:0", Endpoint: endpoint, Logger: slog.New(slog.DiscardHandler),
-		Files: link.NewClientBudget(link.MaxFiles()), Buffers: budget.New(1<<20, time.Second),
+		Files: link.NewClientBudget(link.MaxFiles()), Buffers: budget.New(1<<20, time.Second), Failed: func(string, error) {},
 	})
 	if err != nil {
 		t.Fatal(err)
