@@ -178,7 +178,7 @@ func (s situation) run(t *testing.T) (results [][]string) {
 	linktest.Bubble(t, func(t *testing.T) {
 		f := startFailing(t, s.limits)
 		f.app = f.open(s.at, s.config)
-		calls := slices.DeleteFunc(f.calls(make([]byte, s.value)), func(c dataCall) bool { return s.only != "" && c.name != s.only })
+		calls := slices.DeleteFunc(f.calls(s.value), func(c dataCall) bool { return s.only != "" && c.name != s.only })
 		if s.only == "" {
 			f.must(errorOf(f.app.Keyspace("orders").Put(t.Context(), "before", nil)))
 		}
@@ -234,8 +234,15 @@ func (c dataCall) keyspace() string {
 
 func errorOf[T any](_ T, err error) error { return err }
 
-func (f *failing) calls(value []byte) (calls []dataCall) {
+func (f *failing) calls(size int) (calls []dataCall) {
 	ctx := f.t.Context()
+	// Large values come a moment later. Otherwise chance would decide which small writes follow them in the log.
+	value := func() []byte {
+		if size > 0 {
+			time.Sleep(100 * time.Millisecond)
+		}
+		return make([]byte, size)
+	}
 	add := func(name string, do func(*client.Keyspace, string) error) { calls = append(calls, dataCall{name, do}) }
 	for _, mode := range []string{"cp ", "ap "} {
 		for _, level := range []store.Level{store.Strong, store.Quorum, store.Causal, store.ReadYourWrites, store.Monotonic, store.Bounded, store.Eventual} {
@@ -255,21 +262,22 @@ func (f *failing) calls(value []byte) (calls []dataCall) {
 			defer cancel()
 			return errorOf(k.Watch(ctx, store.WatchQuery{Key: key}, client.In(f.session)))
 		})
-		add(mode+"put", func(k *client.Keyspace, key string) error { return errorOf(k.Put(ctx, key, value)) })
+		add(mode+"put", func(k *client.Keyspace, key string) error { return errorOf(k.Put(ctx, key, value())) })
 		add(mode+"put in the reading session", func(k *client.Keyspace, key string) error {
-			return errorOf(k.Put(ctx, key, value, client.In(f.session)))
+			return errorOf(k.Put(ctx, key, value(), client.In(f.session)))
 		})
 		add(mode+"delete", func(k *client.Keyspace, key string) error { return errorOf(k.Delete(ctx, key)) })
 	}
 	for _, w := range []store.W{store.WMajority, store.WAll} {
-		add("ap put with w="+w.String(), func(k *client.Keyspace, key string) error { return errorOf(k.Put(ctx, key, value, client.WithW(w))) })
+		add("ap put with w="+w.String(), func(k *client.Keyspace, key string) error { return errorOf(k.Put(ctx, key, value(), client.WithW(w))) })
 	}
 	add("cp increment", func(k *client.Keyspace, key string) error { _, _, err := k.Increment(ctx, key, 1); return err })
 	add("cp transaction", func(k *client.Keyspace, key string) error {
-		return errorOf(k.Txn(ctx, store.Txn{Then: []store.Step{client.PutStep(key, value)}}))
+		return errorOf(k.Txn(ctx, store.Txn{Then: []store.Step{client.PutStep(key, value())}}))
 	})
 	add("cp update", func(k *client.Keyspace, key string) error {
-		return errorOf(k.Update(ctx, key, func(client.Item) ([]byte, error) { return value, nil }))
+		updated := value()
+		return errorOf(k.Update(ctx, key, func(client.Item) ([]byte, error) { return updated, nil }))
 	})
 	add("cp delete of a prefix", func(k *client.Keyspace, key string) error {
 		return errorOf(k.DeletePrefix(ctx, key+"/", client.WithTimeout(2*time.Second)))
