@@ -51,11 +51,16 @@ type admitter struct {
 
 var querySeed = maphash.MakeSeed()
 
-// workOf expects the response to a read to be as large as the last one to the same query. A new query joins the large
-// reads if the last new one was large, because each further gate would keep one more large response on the link.
+// hashQuery identifies the reads of a key or a prefix. The result is never 0.
+func hashQuery(keyspace, key, prefix string) uint64 {
+	return maphash.Comparable(querySeed, [...]string{keyspace, key, prefix}) | 1<<63
+}
+
+// workOf expects the response to a read to be as large as the last one to the same query, or as the value that the
+// client has put since. A new query joins the large reads if the last new one was large, because each further gate
+// would keep one more large response on the link.
 func (a *admitter) workOf(keyspace string, q *store.Query) work {
-	hash := maphash.Comparable(querySeed, [...]string{keyspace, q.Key, q.Prefix})
-	w := work{admission.Work{Class: admission.UnknownRead, Size: admission.Usual}, q.Page != "", hash | 1<<63}
+	w := work{admission.Work{Class: admission.UnknownRead, Size: admission.Usual}, q.Page != "", hashQuery(keyspace, q.Key, q.Prefix)}
 	if last := a.sizeOf(w.query).Load(); last>>32 == w.query>>32 {
 		w.Work = admission.OfRead(int(uint32(last)))
 	} else if a.newQueryWasLarge.Load() {
@@ -65,6 +70,19 @@ func (a *admitter) workOf(keyspace string, q *store.Query) work {
 }
 
 func (a *admitter) sizeOf(query uint64) *atomic.Uint64 { return &a.sizes[query%uint64(len(a.sizes))] }
+
+// notePut makes a put the expected response to a get of its key. It never displaces the size of another large
+// response, which matters more, and which a stream of puts would soon erase.
+func (a *admitter) notePut(keyspace string, c *store.Command) {
+	if c.Op != store.Put {
+		return
+	}
+	query := hashQuery(keyspace, c.Key, "")
+	entry := a.sizeOf(query)
+	if last := entry.Load(); last>>32 == query>>32 || uint32(last) <= admission.Small {
+		entry.Store(query>>32<<32 | uint64(len(c.Key)+len(c.Value)))
+	}
+}
 
 // enter waits until the work is admitted to its lane.
 func (a *admitter) enter(ctx context.Context, l lane, w work, maxCalls int) (admission.Ticket, error) {

@@ -94,6 +94,7 @@ func (p pinned) write(ctx context.Context, ks shard.Keyspace, group store.GroupI
 	r.Keyspace, r.Shard, r.Token, r.Trace, r.User = ks.Name, group.Shard, tok, p.c.traceContext(ctx), protocol.UserOf(ctx)
 	r.KeyspaceId, r.SessionWaitNs, x.Request, x.Response = group.Keyspace, int64(wait), r, &x.response
 	w := work{Work: admission.OfWrite(c.Op, r)}
+	p.c.admitter.notePut(ks.Name, &c)
 	ticket, err := p.admittedTrip(ctx, c.Name(), &x.Exchange, p.laneOf(ks.Name, c.Key, store.LevelDefault, c.W), w)
 	defer func() { ticket.Done(w.SizeWith(&result), err) }()
 	if err != nil {
@@ -260,6 +261,7 @@ func (d *direct) write(ctx context.Context, ks shard.Keyspace, group store.Group
 	cmd.Request = store.Request{}
 	w.setCommand(&cmd, tok)
 	w.work.Work = admission.OfWrite(cmd.Op, &w.write)
+	d.c.admitter.notePut(ks.Name, &cmd)
 	result, err = w.result(w.run(ctx))
 	result.Proof.Unordered = ks.Mode == store.CP && w.ordered != s.own
 	return result, d.c.remember(s, group, tok, result, err)

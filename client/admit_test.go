@@ -1,0 +1,31 @@
+package client
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/dialkv/dialkv/internal/admission"
+	"github.com/dialkv/dialkv/store"
+)
+
+func TestPutPredictsTheSizeOfAGet(t *testing.T) {
+	var a admitter
+	put := func(key string, size int) {
+		a.notePut("app", &store.Command{Op: store.Put, Key: key, Value: make([]byte, size)})
+	}
+	expect := func(when string, want admission.Class) {
+		t.Helper()
+		if got := a.workOf("app", &store.Query{Key: "k"}).Class; got != want {
+			t.Errorf("%s, a get has the class %d, want %d", when, got, want)
+		}
+	}
+	expect("at first", admission.UnknownRead)
+	put("k", 100_000)
+	expect("after a large put", admission.LargeRead)
+	for i := range 20 * len(a.sizes) {
+		put(strconv.Itoa(i), 10)
+	}
+	expect("after small puts of other keys", admission.LargeRead)
+	put("k", 10)
+	expect("after a small put", admission.SmallRead)
+}
