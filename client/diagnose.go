@@ -86,7 +86,7 @@ func (k *call) diagnose(err error) error {
 func (k *call) reason(last *store.Error) (why, try string) {
 	router, members, leader := k.c.router, k.keyspace.Members(k.group.Shard), k.route.namedLeader
 	responds := func(node string) bool {
-		return k.c.isLocal(node) || router.Addr(node) == "" || router.Rank(node) != health.Silent
+		return k.c.isLocal(node) || router.Addr(node) == "" || router.Rank(node) != health.Silent || k.c.discovery.IsTaken(node)
 	}
 	silent := slices.DeleteFunc(slices.Sorted(slices.Values(members)), responds)
 	who, evidence := "the client", format.List(silent)+" do not respond"

@@ -43,6 +43,14 @@ func (t *takeover) reset() {
 	t.taken = nil
 }
 
+// IsTaken reports whether another cluster has recently responded at the address of a node.
+func (d *Discovery) IsTaken(node string) bool {
+	addr := d.router.Addr(node)
+	d.takeover.mu.Lock()
+	defer d.takeover.mu.Unlock()
+	return time.Since(d.takeover.taken[addr].last) < takenMemory
+}
+
 // note records an answer of a node of another cluster at addr, and reports whether the client's cluster
 // counts as replaced. own is the last topology of that cluster.
 func (t *takeover) note(addr, node string, own shard.Topology, seeds []string) (replaced bool) {
