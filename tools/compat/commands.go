@@ -26,6 +26,7 @@ var (
 	// A line of help on a flag: "  -o, --output string   table or json (default "table")".
 	flagLine    = regexp.MustCompile(`^ +(?:-(\w), )?--([\w-]+)(?: (\S+))?   *(.*)$`)
 	defaultText = regexp.MustCompile(`\(default (.*)\)$`)
+	lineWrap    = regexp.MustCompile(`\n {16,}`) // within the help on a flag
 	aliasLine   = regexp.MustCompile(`\nAliases:\n  (.*)\n`)
 	commandLine = regexp.MustCompile(`^  ([\w-]+) +\S`)
 )
@@ -139,7 +140,7 @@ func describe(ctx context.Context, dir, path string) (*command, error) {
 		c.aliases = strings.Split(names[1], ", ")[1:] // the first is the name itself
 	}
 	commands := false
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(lineWrap.ReplaceAllString(text, " ")) {
 		line = strings.TrimRight(line, "\n")
 		if f := flagLine.FindStringSubmatch(line); f != nil {
 			is := flagSpec{kind: f[3], short: f[1]}
