@@ -146,6 +146,10 @@ func (c Calls) Share() string {
 	return Percent(c.Served, c.Completed)
 }
 
+// ManyWaiting reports whether over a tenth of the calls were still waiting. Share then says too little by itself.
+// A few calls are always in flight when a partition ends.
+func (c Calls) ManyWaiting() bool { return 9*c.Waiting > c.Completed }
+
 // Percent returns part as a percentage of all, or "-" if all is 0. It never rounds to 0% or 100%.
 func Percent(part, all int) string {
 	percent := 100 * float64(part) / float64(all)

@@ -116,6 +116,8 @@ func (t sideTable) outcome(column int) string {
 		case !c.Any():
 		case c.Served == 0:
 			unserved = append(unserved, "no "+row.Name)
+		case c.ManyWaiting():
+			served = append(served, fmt.Sprintf("%d of %d %s (%d still waiting at the heal)", c.Served, c.Completed+c.Waiting, row.Name, c.Waiting))
 		case c.Served == c.Completed:
 			served = append(served, "all "+row.Name)
 		default:
@@ -215,7 +217,7 @@ func (c figures) Class() string {
 		return "idle"
 	case c.Served == 0:
 		return "none"
-	case 10*c.Served < 9*c.Completed:
+	case 10*c.Served < 9*c.Completed, c.ManyWaiting():
 		return "some"
 	}
 	return "good"

@@ -33,6 +33,8 @@ func TestTableSaysWhatASideServed(t *testing.T) {
 		{some, all, "served 75% of eventual reads and all writes"},
 		{all, none, "served all eventual reads, but no writes"},
 		{all, waiting, "served all eventual reads, but no writes"},
+		{check.Calls{Completed: 9, Served: 9, Waiting: 1}, all, "served all eventual reads and all writes"},
+		{all, check.Calls{Completed: 2, Served: 2, Waiting: 5}, "served all eventual reads and 2 of 7 writes (5 still waiting at the heal)"},
 		{none, none, "served no eventual reads and no writes"},
 		{idle, all, "served all writes"},
 		{idle, idle, "got no calls"},

@@ -92,9 +92,12 @@ func column(title string, calls []check.Calls) []string {
 
 // describeCalls returns the share of the served calls, with their latency or else with what became of the calls.
 func describeCalls(c check.Calls) string {
+	served := fmt.Sprintf("%s of %d, %s", c.Share(), c.Completed, format.Duration(time.Duration(c.P50*float64(time.Millisecond))))
 	switch {
+	case c.Served > 0 && c.ManyWaiting():
+		return fmt.Sprintf("%s; %d still waiting", served, c.Waiting)
 	case c.Served > 0:
-		return fmt.Sprintf("%s of %d, %s", c.Share(), c.Completed, format.Duration(time.Duration(c.P50*float64(time.Millisecond))))
+		return served
 	case c.TopError() == string(store.Unknown):
 		return fmt.Sprintf("%s of %d (outcome unknown)", c.Share(), c.Completed)
 	case c.Completed > 0:
