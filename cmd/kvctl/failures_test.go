@@ -239,7 +239,7 @@ func (f *failing) calls(size int) (calls []dataCall) {
 	// Large values come a moment later. Otherwise chance would decide which small writes follow them in the log.
 	value := func() []byte {
 		if size > 0 {
-			time.Sleep(100 * time.Millisecond)
+			f.wait(100 * time.Millisecond)
 		}
 		return make([]byte, size)
 	}
