@@ -100,8 +100,11 @@ func callsOf(calls map[int]*rawCall, node, op string) (own []*rawCall) {
 func checkSpan(t *testing.T, o *overview, s span, from, to time.Duration) {
 	t.Helper()
 	var first, second float64
-	_, _ = fmt.Sscan(o.Ticks[0].Text, &first)
-	_, _ = fmt.Sscan(o.Ticks[1].Text, &second)
+	for i, seconds := range []*float64{&first, &second} {
+		if _, err := fmt.Sscan(o.Ticks[i].Text, seconds); err != nil {
+			t.Fatalf("the tick %q is no time: %v", o.Ticks[i].Text, err)
+		}
+	}
 	place := func(t time.Duration) float64 {
 		return o.Ticks[0].Left + (t.Seconds()-first)/(second-first)*(o.Ticks[1].Left-o.Ticks[0].Left)
 	}
