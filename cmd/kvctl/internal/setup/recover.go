@@ -3,9 +3,11 @@ package setup
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -83,8 +85,9 @@ func (g groupHeld) held() (node.Held, error) {
 
 // NodeRecover returns the command kvctl node recover.
 func (cs *Commands) NodeRecover() *cobra.Command {
-	var dir string
+	var dir, report string
 	var yes bool
+	file := cs.ui.NewOutputFile()
 	cmd := &cobra.Command{
 		Use: "recover NODE | --data DIR", Short: "recover a cluster that has permanently lost its majority, from one node", Args: cli.RangeArgs(0, 1),
 		Long: "Make a stopped node the only voter of every cp group it has, including the catalog. This is for a\n" +
@@ -96,10 +99,20 @@ func (cs *Commands) NodeRecover() *cobra.Command {
 			"are rejected. The lost nodes must not return with their data: delete their data directories.",
 		Example: `  kvctl node recover n1
   kvctl node recover n1 --yes
-  kvctl node recover --data /var/lib/dialkv --yes`,
-		RunE: func(_ *cobra.Command, args []string) error {
+  kvctl node recover --data /var/lib/dialkv --yes
+  kvctl node recover --data /var/lib/dialkv --report n1.json`,
+		RunE: func(cmd *cobra.Command, args []string) error {
 			if (dir == "") == (len(args) == 0) {
 				return &store.Error{Code: store.Invalid, Msg: "either a node of a local cluster or --data must be given", Try: "kvctl node recover --help"}
+			}
+			wantsReport := cmd.Flags().Changed("report")
+			if wantsReport && yes {
+				return cli.Invalid("--report describes an unchanged node, so it cannot be used with --yes", "the command without --yes")
+			}
+			if wantsReport {
+				if err := file.Select(report); err != nil {
+					return err
+				}
 			}
 			at := dir
 			if len(args) > 0 {
@@ -119,12 +132,27 @@ func (cs *Commands) NodeRecover() *cobra.Command {
 			for _, g := range stock.Placed {
 				out.Placed = append(out.Placed, groupPlaced{g.Group.String(), g.Keyspace, g.Mode.String(), append([]string{}, g.Members...)})
 			}
+			if wantsReport {
+				return cs.writeReport(cmd.Context(), file, out)
+			}
 			return cs.ui.Show(out, func() { cs.recovered(out) })
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data", "", "data directory of a node that is not in a local cluster")
 	cmd.Flags().BoolVar(&yes, "yes", false, "change the node; without it, only show what the node has")
+	cmd.Flags().StringVar(&report, "report", "", "write what the node has to this `file`, for kvctl cluster recover --from")
+	file.AddFlags(cmd)
 	return cmd
+}
+
+// writeReport writes the file that readStock reads.
+func (cs *Commands) writeReport(ctx context.Context, file *cli.OutputFile, out recoveredJSON) error {
+	if err := file.Write(ctx, func(w io.Writer) error { return json.NewEncoder(w).Encode(out) }); err != nil {
+		return err
+	}
+	return cs.ui.Show(out, func() {
+		fmt.Fprintf(cs.ui.Out, "%s report of %s written to %s\n", cs.ui.Green("✓"), out.Node, file)
+	})
 }
 
 func heldOf(h node.Held) groupHeld {
@@ -214,7 +242,7 @@ func (cs *Commands) clusterRecoverCommand() *cobra.Command {
 			"Without --yes nothing is changed, and the output shows the plan. It also names the groups that\n" +
 			"have no replica left: see kvctl keyspace recover.\n\n" +
 			"If the nodes are on several machines, write what each one holds to a file, with\n" +
-			"kvctl node recover --data DIR -o json. Then run this command on each machine, with all files.\n\n" +
+			"kvctl node recover --data DIR --report FILE. Then run this command on each machine, with all files.\n\n" +
 			"Afterwards start the nodes, add new ones, and remove the lost ones (kvctl cluster remove NODE --dead).",
 		Example: `  kvctl cluster recover n1 n2
   kvctl cluster recover n1 n2 --yes
@@ -234,7 +262,7 @@ func (cs *Commands) clusterRecoverCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringArrayVar(&dirs, "data", nil, "data directory of a remaining node on this machine; may be repeated")
-	cmd.Flags().StringArrayVar(&files, "from", nil, "output of kvctl node recover -o json for a remaining node; may be repeated")
+	cmd.Flags().StringArrayVar(&files, "from", nil, "report of kvctl node recover for a remaining node; may be repeated")
 	cmd.Flags().BoolVar(&yes, "yes", false, "apply the plan to the nodes on this machine; without it, only show the plan")
 	return cmd
 }
@@ -289,7 +317,7 @@ const maxStockBytes = 16 << 20
 // readStock reads the output of node recover -o json, also in UTF-16, as PowerShell saves it.
 func readStock(path string) (node.Stock, error) {
 	invalid := func(err error) (node.Stock, error) {
-		return node.Stock{}, &store.Error{Code: store.Invalid, Msg: path + " does not describe a node", Cause: err, Try: "kvctl node recover --data DIR -o json >FILE"}
+		return node.Stock{}, &store.Error{Code: store.Invalid, Msg: path + " does not describe a node", Cause: err, Try: "kvctl node recover --data DIR --report FILE"}
 	}
 	data, err := cli.ReadHead(path, maxStockBytes+1)
 	if err != nil {
