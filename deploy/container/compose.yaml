@@ -1,7 +1,8 @@
-# Three nodes on one machine, without certificates. In the directory of an unpacked release for Linux:
+# Three nodes on one machine, without certificates. In the directory of an unpacked release for Linux,
+# run these commands. After the first start, skip the one with first-start.yaml.
 #
 #   cd deploy/container
-#   docker compose -f compose.yaml -f first-start.yaml up --build --detach --wait   # only the first time
+#   docker compose -f compose.yaml -f first-start.yaml up --build --detach --wait
 #   docker compose up --detach --wait
 #   docker compose exec n1 kvctl --seeds n1:7400 doctor
 #

@@ -7,13 +7,16 @@
 #
 #   kubectl exec dialkv-0 -- kvctl cluster remove dialkv-1 --dead
 #
-#   # Only with KV_CERTS. A certificate names the id, and the Secret keeps the name of the pod.
+# With KV_CERTS, issue a certificate. It names the id, and the Secret keeps the name of the pod:
+#
 #   kvctl cert node dialkv-1b --ca ca --out dialkv-1b
 #   kubectl delete secret dialkv-1
 #   kubectl create secret generic dialkv-1 --from-file dialkv-1b
 #
+# Then replace the pod and its claim, which remains until the pod is deleted:
+#
 #   kubectl apply -f dialkv.yaml
-#   kubectl delete pvc data-dialkv-1 --wait=false   # the claim remains until its pod is deleted
+#   kubectl delete pvc data-dialkv-1 --wait=false
 #   kubectl delete pod dialkv-1
 #
 # If the new pod stays Pending because its claim is gone, delete the pod again.

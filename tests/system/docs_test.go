@@ -10,13 +10,13 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/tests/internal/pastetest"
 )
 
-// TestDocsRun runs the console blocks of the README and of docs, page by page. Each line "$ kvctl
-// …" must end with status 0, or with the status in its comment ("# exit 4"). A block may also compare
-// files with cmp, call curl and redis-cli, and wait for a command that ends with "&" ("$ wait  # prints no WORD").
-// The lines after a command, if there are any, must match its output: see outputMatches. After the comment
-// "# in any order", both are sorted first.
+// TestDocsRun runs the console blocks of the README and of docs, page by page. Each command must be fit for
+// pasting. The lines after it, if there are any, must match its output (see outputMatches), and they determine its
+// exit status (see shownStatus). Besides kvctl, a block may run cmp, curl and redis-cli. It may also start kvctl bench
+// with "&", and then "wait" requires that no request of that load has failed.
 func TestDocsRun(t *testing.T) {
 	linktest.Long(t)
 	dir := t.TempDir()
@@ -52,24 +52,48 @@ func TestDocsRun(t *testing.T) {
 }
 
 var (
-	consoleBlock   = regexp.MustCompile("(?s)```console\n(.*?)```")
-	expectedStatus = regexp.MustCompile(`\s+# exit (\d+)$`)
-	execCondition  = regexp.MustCompile(`^\[exec:\S+\] `)
-	waitLine       = regexp.MustCompile(`^\$ wait\s+# prints no (\w+)$`)
+	consoleBlock  = regexp.MustCompile("(?s)```console\n(.*?)```")
+	execCondition = regexp.MustCompile(`^\[exec:\S+\] `)
+	// siblings matches the note below concurrent values, which are printed in any order.
+	siblings = regexp.MustCompile(`(?m)^\(\d+ concurrent values`)
 )
+
+// failures lists the lines of output that stand for an exit status other than 0.
+var failures = []struct {
+	line   *regexp.Regexp
+	status int
+}{
+	{regexp.MustCompile(`(?m)^\S+ is absent$`), 3},
+	{regexp.MustCompile(`(?m)^error: Unavailable:`), 4},
+	{regexp.MustCompile(`(?m)^error: Conflict:`), 5},
+	{regexp.MustCompile(`(?m)^✗ `), 7},
+}
+
+// shownStatus returns the exit status that a reader expects from the output that a page shows.
+func shownStatus(shown string) int {
+	for _, f := range failures {
+		if f.line.MatchString(shown) {
+			return f.status
+		}
+	}
+	return 0
+}
 
 // consoleScript returns the commands of a page as lines of a test script.
 func consoleScript(t *testing.T, page, text string) (script []string) {
 	for _, block := range consoleBlock.FindAllStringSubmatch(text, -1) {
 		for _, example := range strings.Split(strings.TrimPrefix(block[1], "$ "), "\n$ ") {
 			command, shown, _ := strings.Cut(example, "\n")
-			steps := scriptLines("$ " + strings.TrimSpace(command))
+			if err := pastetest.Check(command); err != nil {
+				t.Fatalf("%s: %v", page, err)
+			}
+			steps := scriptLines("$ "+strings.TrimSpace(command), shownStatus(shown))
 			if steps == nil {
 				t.Fatalf("%s: a console block has %q, which is not a kvctl command", page, command)
 			}
 			script = append(script, steps...)
 			compare := "printed ordered"
-			if strings.HasSuffix(command, "# in any order") {
+			if siblings.MatchString(shown) {
 				compare = "printed sorted"
 			}
 			if lines := outputLines(shown); len(lines) > 0 {
@@ -89,12 +113,11 @@ func scriptArguments(texts []string) (args string) {
 }
 
 // scriptLines translates a line of a console block. It returns nil if it cannot.
-func scriptLines(line string) []string {
-	if m := waitLine.FindStringSubmatch(line); m != nil {
-		return []string{"wait", "stdout .", "! stdout " + m[1]}
-	}
+func scriptLines(line string, status int) []string {
 	command := strings.ReplaceAll(strings.TrimPrefix(line, "$ "), `"`, "'")
 	switch {
+	case line == "$ wait":
+		return []string{"wait", "stdout .", "! stdout errors_by_code"}
 	case strings.HasPrefix(line, "$ cmp "):
 		return []string{command}
 	case strings.HasPrefix(line, "$ curl "):
@@ -106,9 +129,5 @@ func scriptLines(line string) []string {
 	case strings.HasSuffix(line, " &"):
 		return []string{"exec " + command}
 	}
-	status := "0"
-	if m := expectedStatus.FindStringSubmatch(command); m != nil {
-		status, command = m[1], strings.TrimSuffix(command, m[0])
-	}
-	return []string{fmt.Sprintf("exits %s %s", status, command)}
+	return []string{fmt.Sprintf("exits %d %s", status, command)}
 }

@@ -80,7 +80,6 @@ the time that TTLs have left. Revisions and leases are not exported; a key on a 
 The export has every write that was acknowledged before it began. Each group is read at its own
 instant. Without FILE, or with -, the lines go to standard output. A file appears whole or not at all.`,
 		Example: `  kvctl export orders orders.jsonl
-  kvctl export orders | gzip >orders.jsonl.gz
   kvctl export orders | kvctl import orders-16 -
   kvctl export orders-old --prefix eu/ | kvctl import orders -`,
 		RunE: func(cmd *cobra.Command, args []string) error {

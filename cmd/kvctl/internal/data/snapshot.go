@@ -70,7 +70,7 @@ appears only when it is complete, verified and synced. The FILE - is standard ou
 device is written to as it is.`,
 		Example: `  kvctl snapshot save orders orders.snap
   kvctl snapshot save orders "orders-$(date +%F).snap" -o json
-  kvctl snapshot save orders - | gzip >orders.snap.gz`,
+  kvctl snapshot save orders - | ssh vault 'cat >orders.snap'`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := snapshotContext(cmd, timeout)
 			defer cancel()

@@ -150,7 +150,7 @@ func (cs *Commands) roleGrantCommand() *cobra.Command {
 Each user has the role of its own name. The permissions are read, write, admin (change and delete the keyspace) and faults. '*' is every keyspace and the cluster itself.`,
 		Example: `  kvctl role grant alice orders/eu/ read,write
   kvctl role grant readers orders read
-  kvctl role grant operators '*' admin,faults`,
+  kvctl role grant operators "*" admin,faults`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cs.grant(cmd.Context(), args[0], args[1], strings.Split(args[2], ","))
 		},
