@@ -117,3 +117,24 @@ func TestLateLookupServesLaterDials(t *testing.T) {
 		t.Errorf("while the resolver hangs: %v, %v", addrs, err)
 	}
 }
+
+func TestPacketsGoToAnAddressOfTheirSocketsFamily(t *testing.T) {
+	const v4, v6 = "192.0.2.1:7401", "[2001:db8::1]:7401"
+	for _, c := range []struct {
+		local string
+		addrs []string
+		want  string // empty for an error
+	}{
+		{"127.0.0.1", []string{v6, v4}, v4},
+		{"0.0.0.0", []string{v6, v4}, v4},
+		{"::1", []string{v4, v6}, v6},
+		{"::", []string{v4, v6}, v4},
+		{"::", []string{v6, v4}, v6},
+		{"127.0.0.1", []string{v6}, ""},
+	} {
+		got, err := firstReachable(net.ParseIP(c.local), c.addrs)
+		if (err != nil) != (c.want == "") || (err == nil && got.String() != c.want) {
+			t.Errorf("from %s to %v: %v, %v; want %q", c.local, c.addrs, got, err, c.want)
+		}
+	}
+}

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
+	"strings"
 
 	"github.com/dialkv/dialkv/internal/sys/netdial"
 	"github.com/dialkv/dialkv/store"
@@ -20,19 +22,44 @@ func (s *sockets) send(to string, b []byte) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(s.endpoint.life, netdial.HeadStart)
-	defer cancel()
-	addrs, err := s.dialer.LookUp(ctx, s.dialer.Reached(address)) // packets follow gossip's streams, and then need no DNS
+	addrs, err := s.packetAddresses(address)
 	if err != nil {
 		return err
 	}
-	target, err := net.ResolveUDPAddr("udp", slices.Min(addrs)) // IPv4 sorts first, and listeners prefer it too
+	target, err := firstReachable(s.packets.LocalAddr().(*net.UDPAddr).IP, addrs)
 	if err != nil {
 		return err
 	}
 	head := preface{from: s.cfg.Node, to: to, kind: Packet}.encode()
 	_, err = s.packets.WriteTo(append(head, b...), target)
 	return err
+}
+
+// packetAddresses returns each IP:PORT of a gossip address, the best one first. Packets follow gossip's streams,
+// and then need no DNS. Otherwise IPv4 sorts first, and listeners prefer it too.
+func (s *sockets) packetAddresses(address string) ([]string, error) {
+	if reached := s.dialer.Reached(address); reached != address {
+		return append([]string{reached}, slices.Sorted(slices.Values(s.dialer.Found(address)))...), nil
+	}
+	ctx, cancel := context.WithTimeout(s.endpoint.life, netdial.HeadStart)
+	defer cancel()
+	addrs, err := s.dialer.LookUp(ctx, address)
+	return slices.Sorted(slices.Values(addrs)), err
+}
+
+// firstReachable returns the first address to which a UDP socket with the local IP can send. Only a socket at the
+// IPv6 wildcard can send to both families.
+func firstReachable(local net.IP, addrs []string) (*net.UDPAddr, error) {
+	for _, addr := range addrs {
+		target, err := net.ResolveUDPAddr("udp", addr)
+		if err != nil {
+			return nil, err
+		}
+		if local.Equal(net.IPv6unspecified) || (local.To4() == nil) == (target.IP.To4() == nil) {
+			return target, nil
+		}
+	}
+	return nil, fmt.Errorf("gossip is bound to %s, and cannot send to another address family: %s", local, strings.Join(addrs, ", "))
 }
 
 // receive receives packets until the socket is closed. It drops those that are not for this node.

@@ -42,6 +42,12 @@ func (d *Dialer) name(address string) *name {
 // LookedUp reports whether any lookup of HOST:PORT has finished, even with an error.
 func (d *Dialer) LookedUp(address string) bool { return d.name(address).found.Load() != nil }
 
+// Found returns each IP:PORT of the last successful lookup of HOST:PORT. The caller must not change them.
+func (d *Dialer) Found(address string) []string {
+	addrs, _ := d.name(address).found.Load().([]string)
+	return addrs
+}
+
 // Reached returns the IP:PORT of the last connection to an address, or else the address itself.
 func (d *Dialer) Reached(address string) string {
 	return *cmp.Or(d.name(address).reached.Load(), &address)
