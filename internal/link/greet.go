@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -25,6 +26,7 @@ const (
 	prove    = 3 // a question of eight bytes follows: see history.answer
 	stranger = 4 // the acceptor's presence follows: it belongs to another cluster
 	outdated = 5 // a date that the caller's directory lacks follows, and then the acceptor's presence and history
+	adopted  = 6 // the acceptor's presence follows, and then the socket belongs to a forwarded client: see adopt
 )
 
 const proofLen = 8
@@ -80,7 +82,9 @@ func (s *sockets) sendPreface(ctx context.Context, raw net.Conn, p preface, secu
 		sock = conn
 	}
 	own := s.endpoint.presence()
-	if p.kind == Asking {
+	if p.client != "" {
+		own = presence{addr: clientPrefix + p.client}
+	} else if p.kind == Asking {
 		own = s.endpoint.question(p.seeks)
 	}
 	if _, err := sock.Write(append(p.encode(), own.encode()...)); err != nil {
@@ -109,6 +113,13 @@ func (s *sockets) readAnswer(sock net.Conn, peer string, own presence) (presence
 		case welcome:
 			with, err := readPresence(sock)
 			with.examined = examined
+			return with, err
+		case adopted:
+			if !strings.HasPrefix(own.addr, clientPrefix) {
+				return presence{}, errPreface
+			}
+			with, err := readPresence(sock)
+			with.adopted = true
 			return with, err
 		case refused:
 			kept, err := readPresence(sock)
@@ -217,7 +228,7 @@ func (s *sockets) identify(ctx context.Context, raw net.Conn, public bool, stopT
 		return admittedCaller{}, err
 	}
 	if first[0] == netdial.Forward && public {
-		return admittedCaller{}, s.forward(ctx, raw, stopTimeout)
+		return s.forward(ctx, raw, stopTimeout)
 	}
 	sock, head, err := s.secure(raw, first)
 	if err != nil {
@@ -230,28 +241,41 @@ func (s *sockets) identify(ctx context.Context, raw net.Conn, public bool, stopT
 		if !public {
 			return admittedCaller{}, errPreface
 		}
-		return admittedCaller{conn: &wire{Conn: &reread{sock, head}, owner: s.endpoint, remote: s.guest(sock), kind: RPC}, kind: RPC}, nil
+		return s.client(sock, head), nil
 	}
 	p, err := readPreface(sock)
 	if err != nil {
 		return admittedCaller{}, err
 	}
-	return s.receiveNode(ctx, sock, p)
+	who, err := s.readNode(ctx, sock, p)
+	if err != nil {
+		return admittedCaller{}, err
+	}
+	if client, ok := strings.CutPrefix(who.addr, clientPrefix); ok && public && p.kind == Asking {
+		return s.adopt(raw, sock, p.from, client)
+	}
+	return s.receiveNode(sock, p, who)
 }
 
-// receiveNode admits another node or answers its question.
-func (s *sockets) receiveNode(ctx context.Context, sock net.Conn, p preface) (admittedCaller, error) {
+// client returns a caller from outside the cluster. head was already read from sock.
+func (s *sockets) client(sock net.Conn, head []byte) admittedCaller {
+	return admittedCaller{conn: &wire{Conn: &reread{sock, head}, owner: s.endpoint, remote: s.guest(sock), kind: RPC}, kind: RPC}
+}
+
+// readNode checks that the caller is the node of its preface, and returns its presence.
+func (s *sockets) readNode(ctx context.Context, sock net.Conn, p preface) (presence, error) {
 	err := s.judge(ctx, sock, p)
 	if err == nil && p.kind != Asking {
 		err = s.hold(ctx, s.endpoint.introduced)
 	}
 	if err != nil {
-		return admittedCaller{}, err
+		return presence{}, err
 	}
-	who, err := readPresence(sock)
-	if err != nil {
-		return admittedCaller{}, err
-	}
+	return readPresence(sock)
+}
+
+// receiveNode admits another node or answers its question.
+func (s *sockets) receiveNode(sock net.Conn, p preface, who presence) (_ admittedCaller, err error) {
 	own := s.endpoint.presence()
 	who.told = own.cluster
 	if p.kind != Asking && s.endpoint.isNewProcess(p.from, who) {
@@ -354,16 +378,17 @@ func (w *wire) shutDown(hard bool) {
 
 // reset closes a socket so that the peer gets ECONNRESET and nothing more is sent.
 func reset(sock net.Conn) {
-	raw := sock
-	for {
-		outer, ok := raw.(interface{ NetConn() net.Conn })
-		if !ok {
-			break
-		}
-		raw = outer.NetConn()
-	}
+	raw := socketOf(sock)
 	if tcp, ok := raw.(interface{ SetLinger(seconds int) error }); ok {
 		_ = tcp.SetLinger(0)
 	}
 	_ = raw.Close()
+}
+
+// socketOf returns the innermost connection that c wraps.
+func socketOf(c net.Conn) net.Conn {
+	if outer, ok := c.(interface{ NetConn() net.Conn }); ok {
+		return socketOf(outer.NetConn())
+	}
+	return c
 }

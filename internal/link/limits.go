@@ -60,6 +60,14 @@ func (l *limits) classify(raw net.Conn, node bool) error {
 	return nil
 }
 
+// adopted counts a connection that a node has opened for a forwarded client toward the limit of clients.
+func (l *limits) adopted(raw net.Conn) error {
+	if c, ok := raw.(*LimitedConn); ok && !c.moveTo(&l.clients) {
+		return errTooMany
+	}
+	return nil
+}
+
 // greeted stops counting an admitted connection of a node.
 func (l *limits) greeted(c *LimitedConn) {
 	if !c.countsToward(&l.clients) {

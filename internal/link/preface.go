@@ -23,6 +23,7 @@ type preface struct {
 	from, to string
 	kind     Kind
 	seeks    uint64 // see transport.ask; not encoded here
+	client   string // the IP:PORT of a client that the caller forwards; it is sent in the presence
 }
 
 var errPreface = errors.New("link: not a preface")

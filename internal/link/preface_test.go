@@ -12,7 +12,7 @@ import (
 
 func TestPrefaceReadsBackAndNoByteMore(t *testing.T) {
 	long := strings.Repeat("n", store.MaxName)
-	for _, p := range []preface{{"n1", "n2", Raft, 0}, {long, long, Packet, 0}} {
+	for _, p := range []preface{{from: "n1", to: "n2", kind: Raft}, {from: long, to: long, kind: Packet}} {
 		r := bytes.NewReader(append(p.encode()[len(magic):], "rest"...))
 		got, err := readPreface(r)
 		rest, _ := io.ReadAll(r)

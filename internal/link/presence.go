@@ -24,6 +24,7 @@ type presence struct {
 
 	told     uint64 // the cluster that this process named to it; not sent
 	examined bool   // it has asked for the history of this process; not sent
+	adopted  bool   // it has taken over a forwarded client; not sent
 	history         // of its directory; see history.go
 }
 

@@ -39,8 +39,10 @@ type Config struct {
 	AcceptPlain bool
 	// PlainClients, with TLS, also forwards the connections of clients that do not use it.
 	PlainClients bool
+	// NoForwarding refuses clients that ask to be forwarded, and those that another node forwards.
+	NoForwarding bool
 	// Expelled, if set, reports whether a node has left the cluster. With TLS it is then refused for Raft
-	// and Calls. It must not wait.
+	// and Calls, and it cannot forward clients. It must not wait.
 	Expelled func(node string) bool
 	// Budget, if set, limits the connections of clients together with those of other listeners.
 	Budget *ConnBudget
@@ -116,6 +118,8 @@ type sockets struct {
 	plain    plainNodes
 	limits   *limits
 	spliced  atomic.Uint64 // connections so far, for their draws
+
+	forwarded atomic.Int64 // open connections of clients to other nodes
 }
 
 // Listen opens an endpoint on sockets. If an address cannot be bound, the error is Invalid and

@@ -123,6 +123,8 @@ type Network struct {
 	// AcceptPlain is AcceptPlainAll or AcceptPlainClients while a running cluster changes over to
 	// Certs; otherwise "".
 	AcceptPlain string
+	// NoForwarding makes the node neither forward the connections of clients nor accept forwarded ones.
+	NoForwarding bool
 	// Endpoint, if set, replaces the sockets of Listen and Gossip. The node closes it.
 	Endpoint *link.Endpoint
 	// DialSeed connects to an address of Join; TCP if nil.

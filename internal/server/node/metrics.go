@@ -58,6 +58,8 @@ var nodeMetrics = []telemetry.Row[*scrape]{
 		func(s *scrape) int64 { return s.node.traffic.PeerStreams.Load() }),
 	telemetry.Gauge("kv_node_connections", "Open client and peer connections.",
 		func(s *scrape) int { return s.node.endpoint.Connections() }),
+	telemetry.Gauge("kv_node_forwarded_connections", "Client connections that the node is forwarding to other nodes.",
+		func(s *scrape) int64 { return s.node.endpoint.Forwarded() }),
 	telemetry.Counter("kv_node_output_dropped_lines_total", "Log lines dropped because stderr was blocked or failed.",
 		func(s *scrape) uint64 { return s.node.cfg.DroppedLines() }),
 }

@@ -141,8 +141,8 @@ func (n *Node) openListener() (*link.Endpoint, error) {
 		Node: n.cfg.Node, Listen: n.cfg.Network.Listen, Gossip: n.cfg.Network.Gossip,
 		Advertise: n.cfg.Network.Advertise, AdvertiseGossipPort: n.cfg.Network.AdvertiseGossipPort,
 		Resolve: n.book.Resolve, TLS: n.tls(), AcceptPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Faults: n.cfg.AllowFaults, Hold: true,
-		PlainClients: n.cfg.Network.AcceptPlain != "",
-		Expelled:     n.expelled, Budget: n.files,
+		PlainClients: n.cfg.Network.AcceptPlain != "", NoForwarding: n.cfg.Network.NoForwarding,
+		Expelled: n.expelled, Budget: n.files,
 		Events: link.Events{
 			Refused: func(remote string, err error) {
 				n.cfg.Logger.Debug("connection refused", "remote", remote, "error", err)

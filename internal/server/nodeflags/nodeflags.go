@@ -52,6 +52,7 @@ func newFlags(usage io.Writer) *flags {
 	s.StringVar(&f.cfg.Network.Gossip, "gossip", "127.0.0.1:7401", "address for cluster membership, over TCP and UDP")
 	s.StringVar(&f.cfg.Network.Advertise, "advertise", "", "HOST or HOST:PORT at which other nodes and clients reach --listen, and --gossip at the same host; a DNS name is resolved for each connection (default: the addresses of those flags)")
 	s.IntVar(&f.cfg.Network.AdvertiseGossipPort, "advertise-gossip-port", 0, "port at which other nodes reach --gossip (default: the port of --gossip)")
+	s.BoolVar(&f.cfg.Network.NoForwarding, "no-forwarding", false, "neither forward clients' connections to other nodes nor accept forwarded ones; clients must then reach the advertised addresses")
 	s.StringVar(&f.cfg.Network.Admin, "admin", "", "address for health and metrics over HTTP, for example 127.0.0.1:7402 (default: none)")
 	s.StringVar(&f.cfg.Network.Web, "web", "", "address for the web UI, for example 127.0.0.1:7070 (default: none)")
 	s.StringVar(&f.cfg.Network.API, "api", "", "address for the HTTP API, for example 127.0.0.1:7480 (default: none)")

@@ -10,7 +10,7 @@ import (
 // LimitUnsent lets a Writer see the progress of a TCP connection in small steps. By default Linux wakes a blocked
 // writer only when a third of the send buffer is free, which can be over a megabyte. Bytes in flight are not limited.
 func LimitUnsent(conn net.Conn) {
-	tcp, ok := conn.(*net.TCPConn)
+	tcp, ok := conn.(syscall.Conn)
 	if !ok {
 		return
 	}
