@@ -60,3 +60,15 @@ func TestDeterministicSimulationExample(t *testing.T) {
 	cmd.Dir = root
 	expectShownOutput(t, "testing.md", "go "+args, cmd)
 }
+
+func TestExamplePrograms(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"levels", "election", "config"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cmd := exec.CommandContext(t.Context(), "go", "run", "./examples/"+name)
+			cmd.Dir = root
+			expectShownOutput(t, "../examples/README.md", "go run ./examples/"+name, cmd)
+		})
+	}
+}

@@ -30,6 +30,9 @@ var storage = []string{
 
 func TestOnlyTestsImportTestHelpers(t *testing.T) {
 	for _, p := range packages(t) {
+		if strings.HasPrefix(p.path(), "examples/") {
+			continue // they start their own clusters with clienttest
+		}
 		for _, imported := range p.Imports {
 			if ours(imported) && helpsTests(within(imported)) && !helpsTests(p.path()) {
 				t.Errorf("%s imports %s, which is for tests", p.path(), imported)
