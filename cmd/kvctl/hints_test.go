@@ -36,6 +36,16 @@ func TestDashAsAValueIsStoredWithAWarningIfThereIsInput(t *testing.T) {
 	}
 }
 
+func TestSuggestedCommandsQuoteKeys(t *testing.T) {
+	t.Parallel()
+	c := inMemory(t, 1)
+	for line, status := range map[string]int{"get orders/a?": 3, "get orders/a? --keys-only": 2, "set orders/a? 1": 2, "ttl orders/a? 1s": 2} {
+		if _, said := piped(t, c, status, "", line); !strings.Contains(said, ` "orders/a?" `) {
+			t.Errorf("%s says %q", line, said)
+		}
+	}
+}
+
 func TestFenceOfAnotherKeyspaceIsNoLostLock(t *testing.T) {
 	linktest.Large(t)
 	c := inMemory(t, 1)

@@ -77,7 +77,7 @@ func (c *conflicts) list(ctx context.Context, place string) error {
 	}
 	keyspace, key, err := cli.SplitKeyspace(place)
 	if err == nil && key != "" {
-		err = &store.Error{Code: store.Invalid, Msg: place + " is a key, not a keyspace", Try: "kvctl conflicts " + keyspace + " --prefix " + key}
+		err = &store.Error{Code: store.Invalid, Msg: place + " is a key, not a keyspace", Try: "kvctl conflicts " + keyspace + " --prefix " + cli.ShellWord(key)}
 	}
 	level, levelErr := cli.LevelOptions(c.level)
 	if err = errors.Join(err, levelErr, c.checkTimeout(false)); err != nil {

@@ -145,7 +145,7 @@ func refuseOneKeyFlags(cmd *cobra.Command, try string) error {
 func (d *prefixDelete) args(cmd *cobra.Command, args []string) error {
 	keyspace, prefix, ok := strings.Cut(d.prefix, "/")
 	if len(args) == 0 && ok && prefix != "" {
-		return cli.Invalid("--prefix has the keyspace, which must be an argument", "kvctl delete "+keyspace+" --prefix "+prefix)
+		return cli.Invalid("--prefix has the keyspace, which must be an argument", "kvctl delete "+keyspace+" --prefix "+cli.ShellWord(prefix))
 	}
 	if cmd.Flags().Changed("prefix") {
 		return cli.RangeArgs(1, 1)(cmd, args)

@@ -47,7 +47,7 @@ control characters are escaped. --raw and --file write the exact bytes of the va
 				return o.getPrefix(cmd.Context(), args, exact, keysOnly)
 			}
 			if keysOnly {
-				return cli.Invalid("--keys-only is for the keys with a prefix", "kvctl get "+args[0]+" --prefix --keys-only")
+				return cli.Invalid("--keys-only is for the keys with a prefix", "kvctl get "+cli.ShellWord(args[0])+" --prefix --keys-only")
 			}
 			if len(args) > 1 {
 				return o.getMany(cmd.Context(), args)
@@ -74,7 +74,7 @@ func (o *operation) getPrefix(ctx context.Context, args []string, exact *exactVa
 		return err
 	}
 	if len(args) > 1 || exact.wanted() || o.echo != nil {
-		return cli.Invalid("--prefix reads one range, without --raw, --file and --trace", "kvctl scan "+keyspace+" --prefix "+prefix)
+		return cli.Invalid("--prefix reads one range, without --raw, --file and --trace", "kvctl scan "+keyspace+" --prefix "+cli.ShellWord(prefix))
 	}
 	s := &scan{access: o.access, group: -1}
 	s.q.Prefix, s.q.KeysOnly = prefix, keysOnly

@@ -50,7 +50,7 @@ func noteStar(ui *cli.Console, command, keyspace, what, text string) {
 	if !found {
 		return
 	}
-	try := "kvctl " + command + " " + keyspace + "/" + shown([]byte(before)) + " --prefix"
+	try := "kvctl " + command + " " + cli.ShellWord(keyspace+"/"+shown([]byte(before))) + " --prefix"
 	if before == "" && command == "delete" { // it refuses an empty prefix
 		try = "kvctl delete " + keyspace + " --prefix P"
 	}
@@ -61,6 +61,7 @@ func noteStar(ui *cli.Console, command, keyspace, what, text string) {
 // what the command does with the key.
 func noteFolder(ui *cli.Console, command, keyspace, key, meaning string) {
 	if strings.HasSuffix(key, "/") && cli.IsTerminal(ui.Err) {
-		ui.Progress("(%s %s; for the keys below it: kvctl %s %s --prefix %[1]s)", shown([]byte(key)), meaning, command, keyspace)
+		name := shown([]byte(key))
+		ui.Progress("(%s %s; for the keys below it: kvctl %s %s --prefix %s)", name, meaning, command, keyspace, cli.ShellWord(name))
 	}
 }

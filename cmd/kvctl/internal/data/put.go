@@ -207,7 +207,7 @@ func (o *operation) incr(ctx context.Context, place string, delta int64) error {
 func noNumber(err error, where string) error {
 	return withHint(err, func(e *store.Error) {
 		if e.Code == store.Invalid && e.Try == "" {
-			e.Try = "kvctl get " + where + "; the value and the sum must be 64-bit integers"
+			e.Try = "kvctl get " + cli.ShellWord(where) + "; the value and the sum must be 64-bit integers"
 		}
 	})
 }

@@ -26,7 +26,7 @@ func (cs *Commands) TTL() *cobra.Command {
 		case len(args) == 1:
 			return o.showTTL(cmd.Context(), args[0])
 		case len(args) > 1 && strings.Contains(args[0], "/"):
-			return cli.Invalid("kvctl ttl prints the TTL of one key", "kvctl ttl set "+args[0]+" TTL, to change it")
+			return cli.Invalid("kvctl ttl prints the TTL of one key", "kvctl ttl set "+cli.ShellWord(args[0])+" TTL, to change it")
 		}
 		return group(cmd, args)
 	}
@@ -52,7 +52,7 @@ func (o *operation) showTTL(ctx context.Context, place string) error {
 		item, err = k.Get(ctx, o.key, opts...)
 		if item.Lease != 0 && item.Remaining == nil {
 			err = &store.Error{
-				Code: store.Unsupported, Node: item.Proof.Node, Msg: "the node runs an earlier release, which does not report the TTL of a cp key",
+				Code: store.Unsupported, Node: item.Proof.Node, Msg: "the node runs a release before 0.3.0, which does not report the TTL of a cp key",
 				Try: fmt.Sprintf("kvctl lease list %s: the key has lease %d", o.keyspace, item.Lease),
 			}
 		}

@@ -32,7 +32,7 @@ func (cs *Commands) Set() *cobra.Command {
 	unknown := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 && strings.Contains(args[0], "/") {
-			return cli.Invalid("kvctl set changes the members of sets", "kvctl put "+args[0]+" VALUE")
+			return cli.Invalid("kvctl set changes the members of sets", "kvctl put "+cli.ShellWord(args[0])+" VALUE")
 		}
 		return unknown(cmd, args)
 	}
@@ -117,13 +117,13 @@ func (cs *Commands) showFieldsCommand(short, example string) *cobra.Command {
 func (o *operation) filling() string {
 	switch o.policy {
 	case store.Counter:
-		return "kvctl incr " + o.name()
+		return "kvctl incr " + cli.ShellWord(o.name())
 	case store.Set:
-		return "kvctl set add " + o.name() + " MEMBER"
+		return "kvctl set add " + cli.ShellWord(o.name()) + " MEMBER"
 	case store.Map:
-		return "kvctl map put " + o.name() + " FIELD VALUE"
+		return "kvctl map put " + cli.ShellWord(o.name()) + " FIELD VALUE"
 	}
-	return "kvctl put " + o.name() + " VALUE"
+	return "kvctl put " + cli.ShellWord(o.name()) + " VALUE"
 }
 
 // foundFields prints members, or fields with their values, one a line.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
@@ -64,7 +64,7 @@ func survey(ctx context.Context, c localcluster.Cluster) (statusJSON, error) {
 	}
 	selection := " --cluster " + e.Name
 	if cfg.Certs != e.UserCerts() {
-		selection += " --certs " + shellWord(cfg.Certs)
+		selection += " --certs " + cli.ShellWord(cfg.Certs)
 	}
 	user := ""
 	if n.Status.GetUsers() && cfg.Certs != "" {
@@ -98,8 +98,8 @@ func (c *connectInfo) commands(seed, selection, user string) (try commands) {
 	try.Seeds = "kvctl keyspace list --seeds " + seed
 	curl, redis := "curl ", "redis-cli "
 	if user != "" {
-		try.Token = "TOKEN=$(kvctl user token " + shellWord(user) + selection + ")"
-		try.Seeds += " --certs " + shellWord(c.Certs)
+		try.Token = "TOKEN=$(kvctl user token " + cli.ShellWord(user) + selection + ")"
+		try.Seeds += " --certs " + cli.ShellWord(c.Certs)
 		curl += `-H "Authorization: Bearer $TOKEN" `
 		redis = `REDISCLI_AUTH="$TOKEN" ` + redis
 	}
@@ -107,7 +107,7 @@ func (c *connectInfo) commands(seed, selection, user string) (try commands) {
 		try.Page = "kvctl cluster page --at " + c.Node + selection
 	}
 	if strings.HasPrefix(c.API, "http://") {
-		try.API = curl + shellWord(c.API+"/v1/keyspaces")
+		try.API = curl + cli.ShellWord(c.API+"/v1/keyspaces")
 	}
 	if host, port, _ := net.SplitHostPort(c.Redis); localcluster.IsLoopback(c.Redis) {
 		if host != "127.0.0.1" {
@@ -116,16 +116,6 @@ func (c *connectInfo) commands(seed, selection, user string) (try commands) {
 		try.Redis = redis + "-p " + port + " ping"
 	}
 	return try
-}
-
-var plainWord = regexp.MustCompile(`^[\w./:-]+$`)
-
-// shellWord quotes s if a POSIX shell would not take it as one literal word.
-func shellWord(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 // printConnect prints the addresses and the commands. It writes to standard error, because scripts read the tables

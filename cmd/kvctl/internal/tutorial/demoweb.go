@@ -141,7 +141,7 @@ func (d *demo) checkLessons(files ...string) error {
 			return err
 		}
 		if e.Needs == nil {
-			return &store.Error{Code: store.Invalid, Op: "lab", Msg: file + " needs no cluster, so the web UI has nothing to show", Try: "kvctl lab run " + file}
+			return &store.Error{Code: store.Invalid, Op: "lab", Msg: file + " needs no cluster, so the web UI has nothing to show", Try: "kvctl lab run " + cli.ShellWord(file)}
 		}
 		printWarnings(d.ui, e.Warnings)
 		d.lessons = append(d.lessons, lessons.File{Name: file, Data: data})

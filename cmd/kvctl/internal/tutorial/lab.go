@@ -180,7 +180,7 @@ func (cs *Commands) labNewCommand() *cobra.Command {
 				return &store.Error{Code: store.Invalid, Op: "lab", Msg: args[0] + " cannot be written", Cause: err}
 			}
 			return cs.ui.Show(map[string]any{"file": args[0]}, func() {
-				fmt.Fprintf(cs.ui.Out, "%s %s; next: kvctl lab verify %[2]s, kvctl lab run %[2]s\n", cs.ui.Green("✓"), args[0])
+				fmt.Fprintf(cs.ui.Out, "%s %s; next: kvctl lab verify %s, kvctl lab run %[3]s\n", cs.ui.Green("✓"), args[0], cli.ShellWord(args[0]))
 			})
 		},
 	}
