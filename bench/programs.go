@@ -12,7 +12,7 @@ import (
 )
 
 // release is the release of dialkv that this checkout is compared with.
-const release = "c59d02ff"
+const release = "0.7.0"
 
 // programs are the paths of kvctl. Each starts its nodes with the kvnode beside it.
 type programs struct {

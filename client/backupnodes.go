@@ -166,7 +166,7 @@ func (s backupStep) attempt(ctx context.Context, cc *transport.Conn, group store
 
 // outdatedError returns the error of a node without backups. It ends the step only if all members are such nodes.
 func outdatedError(node string, all bool) *store.Error {
-	e := &store.Error{Code: store.Unavailable, Msg: node + " runs an earlier release, which has no backups", Try: "again when all nodes are upgraded"}
+	e := &store.Error{Code: store.Unavailable, Msg: node + " runs a release before 0.3.0, which has no backups", Try: "again when all nodes are upgraded"}
 	if all {
 		e.Code = store.Unsupported
 	}

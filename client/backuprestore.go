@@ -175,7 +175,7 @@ func (r *backupRestorer) source() string {
 	return r.done.Backup.ID
 }
 
-// savedDefault returns database 0 of Redis in a backup, which releases up to 90affe61 do not save.
+// savedDefault returns database 0 of Redis in a backup, which releases up to 0.5.0 do not save.
 func savedDefault(m *logpb.BackupManifest) string {
 	var names []string
 	for _, k := range m.Keyspaces {
@@ -184,7 +184,7 @@ func savedDefault(m *logpb.BackupManifest) string {
 	return cmp.Or(m.DefaultKeyspace, backup.ImpliedDefault(names))
 }
 
-// savedAccess returns the users and roles of a backup with their origin, which release 985fcee3 does not save.
+// savedAccess returns the users and roles of a backup with their origin, which release 0.3.0 does not save.
 func savedAccess(m *logpb.BackupManifest) *logpb.BackupAccess {
 	access := cmp.Or(m.Access, new(logpb.BackupAccess))
 	access.Origin = cmp.Or(access.Origin, shard.Incarnation{Cluster: m.Cluster, Epoch: shard.FirstEpoch}.String())

@@ -313,7 +313,7 @@ func TestLeaseOfAnEnqueueEndsWithItsKeyUntilTheUpgradeIsFinished(t *testing.T) {
 		wantCode(t, errOf(ks.Lock(within(t, 5*time.Second), "job", time.Minute)), store.Unavailable)
 		must(t, l.Unlock(t.Context()))
 
-		const key = "lock/{job}/kbl0000000000000" // as release 27080a60 writes it
+		const key = "lock/{job}/kbl0000000000000" // as release 0.4.0 writes it
 		r, err := ks.Write(t.Context(), store.Command{Op: store.Put, Key: key, TTL: time.Minute, Enqueue: true}, client.Create())
 		must(t, err)
 		must(t, errOf(ks.Delete(t.Context(), key)))

@@ -324,7 +324,7 @@ func (o *ownSession) check() (ordered bool) {
 	held := make(map[store.GroupID]store.Entry)
 	for _, m := range missing {
 		switch {
-		case !m.Lost, m.Group == store.CatalogGroup && m.held == nil: // nodes of 985fcee3 report a loss in the floor, and soon drop it
+		case !m.Lost, m.Group == store.CatalogGroup && m.held == nil: // nodes of 0.3.0 report a loss in the floor, and soon drop it
 			held[m.Group] = m.held
 		case m.Group == store.CatalogGroup: // it has new receipts; the groups with the loss are listed, too
 			_ = o.session.giveUp(checked, m) // the next refusal leads here again

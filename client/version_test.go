@@ -35,12 +35,12 @@ func TestCommandIsSentOnlyIfTheClusterVersionAllowsIt(t *testing.T) {
 		format  kvpb.Format
 		want    error
 	}{
-		"version 1":            {version: 1, want: store.Unsupported},
-		"version 2":            {version: 2},
-		"bb42c55":              {want: store.Unsupported},
-		"985fcee3, unfinished": {format: kvpb.Format_FORMAT_OLD, want: store.Unsupported},
-		"985fcee3, prepared":   {format: kvpb.Format_FORMAT_PREPARED, want: store.Unsupported},
-		"985fcee3, finished":   {format: kvpb.Format_FORMAT_NEW},
+		"version 1":         {version: 1, want: store.Unsupported},
+		"version 2":         {version: 2},
+		"0.2.0":             {want: store.Unsupported},
+		"0.3.0, unfinished": {format: kvpb.Format_FORMAT_OLD, want: store.Unsupported},
+		"0.3.0, prepared":   {format: kvpb.Format_FORMAT_PREPARED, want: store.Unsupported},
+		"0.3.0, finished":   {format: kvpb.Format_FORMAT_NEW},
 	} {
 		for _, at := range []string{"", "n2"} {
 			world(t, store.CP, func(t *testing.T, w *cluster) {

@@ -5,7 +5,6 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -45,14 +44,19 @@ type versionJSON struct {
 	Mutants bool   `json:"mutants"` // built with planted bugs
 }
 
-func (v versionJSON) String() string { return strings.Join([]string{v.Version, v.Commit, v.Go}, " ") }
+func (v versionJSON) String() string {
+	if v.Commit == "" {
+		return v.Version + " " + v.Go
+	}
+	return v.Version + " " + v.Commit + " " + v.Go
+}
 
 // commit is the commit of a release, which tools/dist sets. Other builds have what Go recorded.
 var commit string
 
 // built returns the version, the commit and the Go version of this program.
 func built() versionJSON {
-	v := versionJSON{Version: strings.Trim(node.Version(), "()"), Commit: commit, Go: runtime.Version(), Mutants: mutant.Enabled} // Go has "(devel)"
+	v := versionJSON{Version: node.Version(), Commit: commit, Go: runtime.Version(), Mutants: mutant.Enabled}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return v

@@ -57,7 +57,7 @@ func (k QueueKey) isCandidate(id string) bool {
 	return k.Granted && (k.Record.Lease == k.Record.CreateRevision || id == fmt.Sprintf("%016x", k.Record.Lease))
 }
 
-// mayBeCandidate reports whether the key has one of the forms in which release 27080a60 leaves no proof. Before cluster
+// mayBeCandidate reports whether the key has one of the forms in which release 0.4.0 leaves no proof. Before cluster
 // version 3, its candidates have the TTL of an ordinary put, and names that begin with a letter after f. And its
 // Regrouper gives leases new IDs, above the revisions of their keys, while the waiters are still there.
 func (k QueueKey) mayBeCandidate(id string) bool {

@@ -10,7 +10,7 @@ package clusterversion
 // Version is the version of a cluster. It is 0 if it is not known.
 type Version uint32
 
-// First is the version of the releases 31c890a and bb42c55. It allows no Feature.
+// First is the version of the releases 0.1.0 and 0.2.0. It allows no Feature.
 const First Version = 1
 
 // Newest is the newest version that this release knows. New clusters have it.

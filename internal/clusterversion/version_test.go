@@ -40,7 +40,7 @@ func TestTableIsInTheOrderOfVersions(t *testing.T) {
 	}
 }
 
-// The steps are stored, and those up to 3 are also read by release 985fcee3.
+// The steps are stored, and those up to 3 are also read by release 0.3.0.
 func TestEachVersionIsPreparedBeforeItIsUsed(t *testing.T) {
 	for step, want := range map[Step][2]Version{1: {1, 1}, 2: {1, 2}, 3: {2, 2}, 4: {2, 3}, 5: {3, 3}} {
 		if got := [2]Version{step.Version(), step.Required()}; got != want {

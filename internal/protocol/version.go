@@ -5,13 +5,13 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
-// This file reads the cluster version from the messages of all releases. Release 985fcee3 sends a Format
+// This file reads the cluster version from the messages of all releases. Release 0.3.0 sends a Format
 // in place of the numbers, and the releases before it send nothing.
 
 // NewestUnsent is the newest version of the releases that leave the version out of the topology.
 const NewestUnsent clusterversion.Version = 2
 
-// ToFormat returns a step as release 985fcee3 reads it.
+// ToFormat returns a step as release 0.3.0 reads it.
 func ToFormat(s clusterversion.Step) kvpb.Format { return min(kvpb.Format(s), kvpb.Format_FORMAT_NEW) }
 
 // stepMessage is a status, or the answer to a joining node.

@@ -26,15 +26,15 @@ import (
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
-// The commits that count as released. tools/compat has the same list.
+// The releases of docs/compatibility.md.
 const (
-	firstRelease   = "31c890a"
-	secondRelease  = "bb42c55"
-	thirdRelease   = "985fcee3"
-	fourthRelease  = "27080a60"
-	fifthRelease   = "90affe61"
-	sixthRelease   = "c7b9f921"
-	seventhRelease = "c59d02ff"
+	firstRelease   = "0.1.0"
+	secondRelease  = "0.2.0"
+	thirdRelease   = "0.3.0"
+	fourthRelease  = "0.4.0"
+	fifthRelease   = "0.5.0"
+	sixthRelease   = "0.6.0"
+	seventhRelease = "0.7.0"
 )
 
 var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease}
@@ -46,10 +46,12 @@ func knowsNewestVersion(released string) bool {
 
 // isSince reports whether a kvctl of releasedKvctl belongs to the release oldest or to a later one.
 func isSince(released, oldest string) bool {
-	return slices.ContainsFunc(releases[slices.Index(releases, oldest):], func(release string) bool {
-		return strings.Contains(released, "release-"+release)
-	})
+	release, _ := releaseOfKvctl.Load(released)
+	return slices.Index(releases, release.(string)) >= slices.Index(releases, oldest)
 }
+
+// releaseOfKvctl maps each path that releasedKvctl has returned to its release.
+var releaseOfKvctl sync.Map
 
 // withEachRelease runs a long test once with the kvctl of each release.
 func withEachRelease(t *testing.T, test func(t *testing.T, released string)) {
@@ -339,7 +341,9 @@ func releasedKvctl(t *testing.T, release string) string {
 	if len(out) == 0 {
 		t.Skip(stderr.String())
 	}
-	return filepath.Join(strings.TrimSpace(string(out)), "kvctl")
+	path := filepath.Join(strings.TrimSpace(string(out)), "kvctl")
+	releaseOfKvctl.Store(path, release)
+	return path
 }
 
 // Both programs reach the same verdicts on histories that the released kvctl recorded, and on

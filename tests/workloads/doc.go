@@ -2,7 +2,7 @@
 // "compat behavior" of the module tools builds this package with a release and with the checkout, and compares the
 // results.
 //
-// The package must compile with every release since c7b9f921, so it uses only the API of client, clienttest and store
+// The package must compile with every release since 0.6.0, so it uses only the API of client, clienttest and store
 // that this release has. The exception is Cluster.SlowDisk, which compat adds to it.
 //
 // A workload depends on its seed alone. A cluster also depends on the order of goroutines, which decides the elections.

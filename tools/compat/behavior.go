@@ -11,7 +11,7 @@ import (
 )
 
 // oldestWithWorkloads is the oldest release with which the workloads compile.
-const oldestWithWorkloads release = "c7b9f921e3f1e79548a845c5b9d1b127334c12f4"
+var oldestWithWorkloads = releases[5]
 
 // behaviorFlags are the flags of the command behavior.
 type behaviorFlags struct {
@@ -163,7 +163,7 @@ func printStreams(build *workloadRunner, runs []outcome) {
 
 func (c *comparison) rerunCommand(seed uint64) string {
 	command := fmt.Sprintf("go -C tools run ./compat behavior -v -first %d -count 1 -against %s", seed, c.baseline)
-	if c.subject.release != "" {
+	if c.subject.release != (release{}) {
 		command += " -subject " + c.subject.String()
 	}
 	return command

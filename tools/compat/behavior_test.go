@@ -112,11 +112,11 @@ func TestBehaviorComparesWithEveryReleaseThatRunsWorkloads(t *testing.T) {
 	if f.against[0] != oldestWithWorkloads || f.against[len(f.against)-1] != releases[len(releases)-1] {
 		t.Errorf("the default releases are %s", f.against)
 	}
-	f, err = parseBehaviorFlags([]string{"-subject", "c59d02ff"})
-	if err != nil || f.subject == "" || slices.Contains(f.against, f.subject) {
+	f, err = parseBehaviorFlags([]string{"-subject", "0.7.0"})
+	if err != nil || f.subject == (release{}) || slices.Contains(f.against, f.subject) {
 		t.Errorf("the subject %q is compared with %s: %v", f.subject, f.against, err)
 	}
-	if _, err := parseBehaviorFlags([]string{"-against", "90affe61"}); err == nil {
+	if _, err := parseBehaviorFlags([]string{"-against", "0.5.0"}); err == nil {
 		t.Error("a release without workloads is accepted")
 	}
 }

@@ -7,7 +7,7 @@
 //	go -C tools run ./compat proto      the protobuf API
 //	go -C tools run ./compat routes     the HTTP routes
 //	go -C tools run ./compat behavior   failures and latency of random workloads; -h lists its flags
-//	go -C tools run ./compat programs c59d02ff
+//	go -C tools run ./compat programs 0.7.0
 //	                                    print the directory with kvctl and kvnode of that release
 //	go -C tools run ./compat types windows darwin
 //	                                    whether the code compiles for these systems

@@ -12,33 +12,33 @@ import (
 	"strings"
 )
 
-// release is the hash of a commit with which later ones must be compatible.
-type release string
+// release is a commit with which later ones must be compatible.
+type release struct{ number, commit string }
 
-// releases lists the releases, oldest first.
+// releases lists the releases of docs/compatibility.md, oldest first.
 var releases = []release{
-	"31c890a696306417995d7e54509c5c4f6a84a919",
-	"bb42c55f4c077bb65251d8fee75e873181a31cf7",
-	"985fcee393a12529ca86d6700412667a5dd237dd",
-	"27080a6002dfb459be5301344c914a3acb062063",
-	"90affe619456735c36609c4e36da7c3aa2d2a058",
-	"c7b9f921e3f1e79548a845c5b9d1b127334c12f4",
-	"c59d02ffca2242c574322ed05133411bdda83d8e",
+	{"0.1.0", "31c890a696306417995d7e54509c5c4f6a84a919"},
+	{"0.2.0", "bb42c55f4c077bb65251d8fee75e873181a31cf7"},
+	{"0.3.0", "985fcee393a12529ca86d6700412667a5dd237dd"},
+	{"0.4.0", "27080a6002dfb459be5301344c914a3acb062063"},
+	{"0.5.0", "90affe619456735c36609c4e36da7c3aa2d2a058"},
+	{"0.6.0", "c7b9f921e3f1e79548a845c5b9d1b127334c12f4"},
+	{"0.7.0", "c59d02ffca2242c574322ed05133411bdda83d8e"},
 }
 
-// String returns the abbreviated hash.
-func (r release) String() string { return string(r[:7]) }
+// String returns the number.
+func (r release) String() string { return r.number }
 
-// hasName reports whether name is the hash, abbreviated to seven or more digits.
+// hasName reports whether name is the number, with or without a v, or seven or more digits of the commit.
 func (r release) hasName(name string) bool {
-	return len(name) >= len(r.String()) && strings.HasPrefix(string(r), name)
+	return strings.TrimPrefix(name, "v") == r.number || (len(name) >= 7 && strings.HasPrefix(r.commit, name))
 }
 
 // findRelease returns the release in list that has the name.
 func findRelease(list []release, name string) (release, error) {
 	i := slices.IndexFunc(list, func(r release) bool { return r.hasName(name) })
 	if i < 0 {
-		return "", fmt.Errorf("%q is not one of the releases %s", name, list)
+		return release{}, fmt.Errorf("%q is not one of the releases %s", name, list)
 	}
 	return list[i], nil
 }
@@ -60,10 +60,10 @@ func (r release) source(ctx context.Context, root string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return once(filepath.Join(cache, "dialkv", "release-"+string(r)), func(dir string) error {
+	return once(filepath.Join(cache, "dialkv", "release-"+r.commit), func(dir string) error {
 		index := []string{"GIT_INDEX_FILE=" + dir + ".index"}
 		defer func() { _ = os.Remove(dir + ".index") }()
-		if err := git(ctx, root, index, "read-tree", string(r)); err != nil {
+		if err := git(ctx, root, index, "read-tree", r.commit); err != nil {
 			return err
 		}
 		if err := git(ctx, root, index, "checkout-index", "--all", "--prefix="+dir+"/"); err != nil {
@@ -90,7 +90,7 @@ func pin(ctx context.Context, root, dir string) error {
 // inHistory returns errNoHistory if the commit is missing because the clone is shallow,
 // or because this is not a git checkout.
 func (r release) inHistory(ctx context.Context, root string) error {
-	missing := git(ctx, root, nil, "cat-file", "-e", string(r)+"^{commit}")
+	missing := git(ctx, root, nil, "cat-file", "-e", r.commit+"^{commit}")
 	if missing == nil {
 		return nil
 	}

@@ -56,7 +56,7 @@ func newWorkloadRunner(ctx context.Context, root, scratch string, r release) (*w
 	if err != nil {
 		return nil, err
 	}
-	if r == "" {
+	if r == (release{}) {
 		w.results = w.scratch
 		return w, nil
 	}
@@ -87,7 +87,7 @@ func digestOf(files []string) (string, error) {
 }
 
 func (w *workloadRunner) String() string {
-	if w.release == "" {
+	if w.release == (release{}) {
 		return "the checkout"
 	}
 	return w.release.String()

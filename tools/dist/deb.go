@@ -141,7 +141,7 @@ func (r release) debianChanges() []byte {
 var commitsSince = regexp.MustCompile(`-(\d+-g[0-9a-f]+)`)
 
 // debianVersion returns a version that Debian sorts as meant: 0.1.0-rc.1 is before 0.1.0, and
-// 0.1.0-3-gabcdef, three commits later, is after it. 0.1.0-dirty is between that commit and the next.
+// 0.1.0-dev-3-gabcdef, the third commit, is before both. 0.1.0-dirty is between that commit and the next.
 func debianVersion(version string) string {
 	version = strings.Replace(version, "-dirty", "+0.dirty", 1)
 	return strings.ReplaceAll(commitsSince.ReplaceAllString(version, "+$1"), "-", "~")

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,7 +27,14 @@ func TestLaterCommitHasHigherDebianVersion(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	previous := "0.0.0~ffffffff" // the highest version that earlier releases may have
+	setNext := func(name string) {
+		t.Helper()
+		file := filepath.Join(root, versionFile)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(name+"-dev\n"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	previous := "0.0.0+99999~gffffffff" // the highest version that earlier releases may have
 	expectHigher := func() {
 		t.Helper()
 		r, err := describe(t.Context(), "")
@@ -42,8 +50,12 @@ func TestLaterCommitHasHigherDebianVersion(t *testing.T) {
 
 	git("init", "--quiet")
 	tags := map[int]string{11: "v0.1.0-rc.1", 13: "v0.1.0", 15: "v0.1.1"} // after the count has got a second digit
+	next := map[int]string{0: "v0.1.0", 12: "v0.1.0-rc.2", 14: "v0.1.1"}
 	for i := range 16 {
-		git("commit", "--quiet", "--allow-empty", "--message", "a change")
+		if name := next[i]; name != "" {
+			setNext(name)
+		}
+		git("commit", "--quiet", "--all", "--allow-empty", "--message", "a change")
 		if tag := tags[i]; tag != "" {
 			git("tag", tag)
 		}

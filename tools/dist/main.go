@@ -27,7 +27,7 @@ var systems = []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm
 
 func main() {
 	out := flag.String("o", filepath.Join(root, "dist"), "directory for the files; those of an earlier release are deleted")
-	name := flag.String("version", "", "name of the release, such as v0.1.0 (default: from git describe)")
+	name := flag.String("version", "", "name of the release, such as v0.1.0 (default: the tag of the commit, or the next release with -dev)")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	err := dist(ctx, *out, *name, flag.Args())

@@ -48,19 +48,33 @@ func describe(ctx context.Context, name string) (release, error) {
 	return release{name, commit, time.Unix(unix, 0).UTC()}, nil
 }
 
-// commitName returns the tag of the checked out commit, or the last tag, the number of commits since
-// then, and the commit. Without a tag it counts all commits, as if v0.0.0 preceded them.
+// commitName returns the tag of the checked out commit. Without a tag it returns the name in versionFile, the
+// number of all commits, and the commit.
 func commitName(ctx context.Context) (string, error) {
-	described, err := output(ctx, "git", "describe", "--tags", "--match", "v[0-9]*", "--always", "--dirty")
-	if err != nil || strings.HasPrefix(described, "v") {
-		return described, err
+	tag, err := output(ctx, "git", "tag", "--points-at", "HEAD", "--list", "v[0-9]*")
+	if err != nil {
+		return "", err
+	}
+	if tag != "" {
+		return output(ctx, "git", "describe", "--tags", "--match", "v[0-9]*", "--dirty")
+	}
+	described, err := output(ctx, "git", "describe", "--exclude", "*", "--always", "--dirty")
+	if err != nil {
+		return "", err
 	}
 	if shallow, _ := output(ctx, "git", "rev-parse", "--is-shallow-repository"); shallow == "true" {
 		fmt.Fprintln(os.Stderr, "dist: warning: this clone is shallow, so the version is too low; run git fetch --unshallow")
 	}
+	next, err := os.ReadFile(filepath.Join(root, versionFile))
+	if err != nil {
+		return "", err
+	}
 	count, err := output(ctx, "git", "rev-list", "--count", "HEAD")
-	return "v0.0.0-" + count + "-g" + described, err
+	return strings.TrimSpace(string(next)) + "-" + count + "-g" + described, err
 }
+
+// versionFile has the name of builds before the next release, such as v0.8.0-dev.
+const versionFile = "internal/server/node/VERSION"
 
 // version returns the name without the v.
 func (r release) version() string { return strings.TrimPrefix(r.name, "v") }
@@ -90,7 +104,7 @@ func (r release) build(ctx context.Context, dir, target string) ([]string, error
 
 // texts are the files and directories of the repository that every archive has, including all that their links lead to.
 var texts = []string{
-	"LICENSE", "NOTICE", "README.md", "CHANGELOG.md", "SECURITY.md", "docs", "deploy", "proto", "examples", "internal/teaching/challenge/builtin",
+	"LICENSE", "NOTICE", "README.md", "CHANGELOG.md", "SECURITY.md", "CONTRIBUTING.md", "docs", "deploy", "proto", "examples", "internal/teaching/challenge/builtin",
 	"ARCHITECTURE.md", "bench/DESIGN.md", "client/DESIGN.md", "internal/link/DESIGN.md", "internal/server/node/DESIGN.md",
 	"jepsen-lite/DESIGN.md", "store/ap/DESIGN.md", "store/cp/DESIGN.md", "web/DESIGN.md",
 }

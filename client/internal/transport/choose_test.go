@@ -148,7 +148,7 @@ func TestExtraConnectionToAnotherNodeIsNotUsed(t *testing.T) {
 	}
 }
 
-// Clients of release c59d02ff rely on the limit to keep large responses off their first connection.
+// Clients of release 0.7.0 rely on the limit to keep large responses off their first connection.
 func TestNodeHonorsTheSizeLimitOfAGet(t *testing.T) {
 	onLine(t, func(t *testing.T, l *line) {
 		size := uint32(len("k") + len(l.node.value))

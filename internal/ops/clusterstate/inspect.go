@@ -37,7 +37,7 @@ func Inspect(ctx context.Context, c Cluster, nodes []string, limit time.Duration
 func problemOf(err error) string {
 	switch e := store.AsError(err); e.Code {
 	case store.Unsupported:
-		return "runs an earlier release, which cannot be inspected"
+		return "runs a release before 0.5.0, which cannot be inspected"
 	case store.Unavailable, store.Unknown:
 		return "does not respond"
 	default:

@@ -2658,9 +2658,9 @@ type Error struct {
 	Msg           string                 `protobuf:"bytes,8,opt,name=msg,proto3" json:"msg,omitempty"`
 	Try           string                 `protobuf:"bytes,9,opt,name=try,proto3" json:"try,omitempty"`
 	Cause         string                 `protobuf:"bytes,10,opt,name=cause,proto3" json:"cause,omitempty"`
-	Reason        string                 `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"` // of store.Reason; releases up to 985fcee3 send none
+	Reason        string                 `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"` // of store.Reason; releases up to 0.3.0 send none
 	Advice        string                 `protobuf:"bytes,12,opt,name=advice,proto3" json:"advice,omitempty"` // the steps that try names, in JSON; releases up to 3a9e800e send none
-	Gap           *Gap                   `protobuf:"bytes,13,opt,name=gap,proto3" json:"gap,omitempty"`       // of a watch that is Compacted; releases up to 27080a60 send none
+	Gap           *Gap                   `protobuf:"bytes,13,opt,name=gap,proto3" json:"gap,omitempty"`       // of a watch that is Compacted; releases up to 0.4.0 send none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3954,10 +3954,10 @@ type TopologyResponse struct {
 	// The request's digest is that of the current nodes and keyspaces, so both are left out.
 	Unchanged      bool           `protobuf:"varint,8,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	Leaders        []*GroupLeader `protobuf:"bytes,9,rep,name=leaders,proto3" json:"leaders,omitempty"`                                       // only if unchanged
-	ClusterVersion uint32         `protobuf:"varint,10,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"` // at this revision; 0 from releases up to 985fcee3
-	// The groups whose replica on this node reaches no majority; releases up to 90affe61 send none.
+	ClusterVersion uint32         `protobuf:"varint,10,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"` // at this revision; 0 from releases up to 0.3.0
+	// The groups whose replica on this node reaches no majority; releases up to 0.5.0 send none.
 	NoMajority []*GroupRef `protobuf:"bytes,11,rep,name=no_majority,json=noMajority,proto3" json:"no_majority,omitempty"`
-	// The groups of this node whose replica does not serve; releases up to 90affe61 send none.
+	// The groups of this node whose replica does not serve; releases up to 0.5.0 send none.
 	NotServing    []*GroupRef `protobuf:"bytes,12,rep,name=not_serving,json=notServing,proto3" json:"not_serving,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4287,7 +4287,7 @@ type Keyspace struct {
 	QuotaBytes uint64                 `protobuf:"varint,10,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // 0: none
 	ReadOnly   bool                   `protobuf:"varint,11,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	OriginId   uint64                 `protobuf:"varint,12,opt,name=origin_id,json=originId,proto3" json:"origin_id,omitempty"` // its ID before the first migration, or 0
-	// Releases up to c7b9f921 send none of the following.
+	// Releases up to 0.6.0 send none of the following.
 	FormerIds     []uint64 `protobuf:"varint,13,rep,packed,name=former_ids,json=formerIds,proto3" json:"former_ids,omitempty"` // before its latest migrations
 	Copied        [][]byte `protobuf:"bytes,14,rep,name=copied,proto3" json:"copied,omitempty"`                                // by shard: the entry of the keys that the last migration has copied
 	WasCp         bool     `protobuf:"varint,15,opt,name=was_cp,json=wasCp,proto3" json:"was_cp,omitempty"`                    // before any of its migrations
@@ -4950,7 +4950,7 @@ func (x *StreamFrame) GetPayload() []byte {
 type StatusRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	GroupSizes bool                   `protobuf:"varint,1,opt,name=group_sizes,json=groupSizes,proto3" json:"group_sizes,omitempty"` // also estimate the sizes of the node's replicas, which may read the disk
-	// Unless it is 0, the response waits while this is the digest of the replicas with a quota. Releases up to c7b9f921 ignore it.
+	// Unless it is 0, the response waits while this is the digest of the replicas with a quota. Releases up to 0.6.0 ignore it.
 	KnownSizes    uint64 `protobuf:"fixed64,2,opt,name=known_sizes,json=knownSizes,proto3" json:"known_sizes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5014,7 +5014,7 @@ type StatusResponse struct {
 	Self        *Node                  `protobuf:"bytes,10,opt,name=self,proto3" json:"self,omitempty"`
 	Draining    bool                   `protobuf:"varint,11,opt,name=draining,proto3" json:"draining,omitempty"`
 	Balancing   *Balancing             `protobuf:"bytes,30,opt,name=balancing,proto3" json:"balancing,omitempty"`                                                                                                // only from the leader of the catalog's group
-	Disk        *DiskSpace             `protobuf:"bytes,31,opt,name=disk,proto3" json:"disk,omitempty"`                                                                                                          // absent if the node cannot measure its disk, and from releases up to 985fcee3
+	Disk        *DiskSpace             `protobuf:"bytes,31,opt,name=disk,proto3" json:"disk,omitempty"`                                                                                                          // absent if the node cannot measure its disk, and from releases up to 0.3.0
 	GroupSizes  map[string]uint64      `protobuf:"bytes,32,rep,name=group_sizes,json=groupSizes,proto3" json:"group_sizes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // bytes on disk, by group; only on request
 	Start       uint64                 `protobuf:"varint,12,opt,name=start,proto3" json:"start,omitempty"`                                                                                                       // of this process: larger at each start of the node
 	// Nodes to which its own client sends nothing for now, because they have failed it: the
@@ -5380,7 +5380,7 @@ type ReplicaStatus struct {
 	Detail     string                 `protobuf:"bytes,12,opt,name=detail,proto3" json:"detail,omitempty"`
 	NonVoters  []string               `protobuf:"bytes,13,rep,name=non_voters,json=nonVoters,proto3" json:"non_voters,omitempty"` // of members, those that have no vote yet
 	Epoch      uint64                 `protobuf:"varint,14,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	SizeBytes  *uint64                `protobuf:"varint,30,opt,name=size_bytes,json=sizeBytes,proto3,oneof" json:"size_bytes,omitempty"` // of its current keys and values; absent from releases up to 90affe61
+	SizeBytes  *uint64                `protobuf:"varint,30,opt,name=size_bytes,json=sizeBytes,proto3,oneof" json:"size_bytes,omitempty"` // of its current keys and values; absent from releases up to 0.5.0
 	QuotaBytes uint64                 `protobuf:"varint,31,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`    // of its whole keyspace; 0: none
 	// On ap: how many of the writes that are here each other member has not confirmed.
 	Backlog map[string]uint64 `protobuf:"bytes,15,rep,name=backlog,proto3" json:"backlog,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
@@ -5389,11 +5389,11 @@ type ReplicaStatus struct {
 	Emptied uint64 `protobuf:"varint,16,opt,name=emptied,proto3" json:"emptied,omitempty"`
 	Lost    uint64 `protobuf:"varint,17,opt,name=lost,proto3" json:"lost,omitempty"`
 	Actor   string `protobuf:"bytes,18,opt,name=actor,proto3" json:"actor,omitempty"` // on ap: the name of this replica in vectors and dots, since its last start
-	// Absent if nothing has stalled for a second. Releases up to c7b9f921 send none.
+	// Absent if nothing has stalled for a second. Releases up to 0.6.0 send none.
 	Stalls *Stalls `protobuf:"bytes,32,opt,name=stalls,proto3" json:"stalls,omitempty"`
-	// Whether the replica has transferred or stored writes within the last 15 s. Releases up to c7b9f921 send false.
+	// Whether the replica has transferred or stored writes within the last 15 s. Releases up to 0.6.0 send false.
 	Active bool `protobuf:"varint,33,opt,name=active,proto3" json:"active,omitempty"`
-	// On ap: the last few actors of this replica before the current one, oldest first. Releases up to c59d02ff send none.
+	// On ap: the last few actors of this replica before the current one, oldest first. Releases up to 0.7.0 send none.
 	EarlierActors []string `protobuf:"bytes,34,rep,name=earlier_actors,json=earlierActors,proto3" json:"earlier_actors,omitempty"`
 	// On ap: "closed:N" in a vector stands for closure_vector if N is closure. That vector has the newest closed actors,
 	// and abbreviates older ones in the same way. closure is 0 if the replica reports none.
@@ -5899,7 +5899,7 @@ type CreateKeyspaceRequest struct {
 	Conflict      string                 `protobuf:"bytes,5,opt,name=conflict,proto3" json:"conflict,omitempty"`
 	W             string                 `protobuf:"bytes,6,opt,name=w,proto3" json:"w,omitempty"`
 	Durability    string                 `protobuf:"bytes,7,opt,name=durability,proto3" json:"durability,omitempty"`
-	LeaderZone    string                 `protobuf:"bytes,8,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`  // cp; needs cluster version 5, and releases up to 90affe61 ignore it
+	LeaderZone    string                 `protobuf:"bytes,8,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`  // cp; needs cluster version 5, and releases up to 0.5.0 ignore it
 	QuotaBytes    uint64                 `protobuf:"varint,9,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // 0: none; needs cluster version 5, like leader_zone
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6047,7 +6047,7 @@ type AlterKeyspaceRequest struct {
 	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Replicas uint32                 `protobuf:"varint,2,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	// Empty: no preference. If it is present, replicas may be 0, which keeps their number.
-	// It needs cluster version 5, and releases up to 90affe61 ignore it.
+	// It needs cluster version 5, and releases up to 0.5.0 ignore it.
 	LeaderZone *string `protobuf:"bytes,3,opt,name=leader_zone,json=leaderZone,proto3,oneof" json:"leader_zone,omitempty"`
 	QuotaBytes *uint64 `protobuf:"varint,4,opt,name=quota_bytes,json=quotaBytes,proto3,oneof" json:"quota_bytes,omitempty"` // 0: none; otherwise like leader_zone
 	// Like leader_zone, but the call waits until the replicas follow them. It fails with NotReplicated if the setting is
@@ -10108,7 +10108,7 @@ type FinishUpgradeResponse struct {
 	Nodes          []*NodeFormat          `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`                                          // all that are not marked dead
 	Finished       bool                   `protobuf:"varint,3,opt,name=finished,proto3" json:"finished,omitempty"`                                   // all of them use newest_version
 	ClusterVersion uint32                 `protobuf:"varint,4,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"` // that is in use
-	NewestVersion  uint32                 `protobuf:"varint,5,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"`    // that the answering node knows; 0 from release 985fcee3
+	NewestVersion  uint32                 `protobuf:"varint,5,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"`    // that the answering node knows; 0 from release 0.3.0
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }

@@ -35,7 +35,7 @@ type BackupManifest struct {
 	Access    *BackupAccess          `protobuf:"bytes,5,opt,name=access,proto3" json:"access,omitempty"`
 	Partial   bool                   `protobuf:"varint,6,opt,name=partial,proto3" json:"partial,omitempty"` // only chosen keyspaces were saved
 	// The name of the keyspace that is database 0 of Redis, which need not be in the backup, or "(none)".
-	// Releases up to 90affe61 do not write it.
+	// Releases up to 0.5.0 do not write it.
 	DefaultKeyspace string `protobuf:"bytes,7,opt,name=default_keyspace,json=defaultKeyspace,proto3" json:"default_keyspace,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -335,7 +335,7 @@ type BackupAccess struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Users []*CatalogUser         `protobuf:"bytes,1,rep,name=users,proto3" json:"users,omitempty"`
 	Roles []*CatalogRole         `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
-	// The ID and the epoch of their cluster, as "ID.EPOCH". Release 985fcee3 does not write it; its
+	// The ID and the epoch of their cluster, as "ID.EPOCH". Release 0.3.0 does not write it; its
 	// clusters have epoch 1.
 	Origin        string `protobuf:"bytes,3,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -1888,7 +1888,7 @@ type Answer struct {
 	Epoch         uint64                 `protobuf:"varint,12,opt,name=epoch,proto3" json:"epoch,omitempty"` // of the group when it was given
 	Deleted       uint64                 `protobuf:"varint,13,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	More          bool                   `protobuf:"varint,14,opt,name=more,proto3" json:"more,omitempty"`
-	Reason        string                 `protobuf:"bytes,15,opt,name=reason,proto3" json:"reason,omitempty"` // of store.Reason; never stored, because releases up to 985fcee3 store none
+	Reason        string                 `protobuf:"bytes,15,opt,name=reason,proto3" json:"reason,omitempty"` // of store.Reason; never stored, because releases up to 0.3.0 store none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2730,7 +2730,7 @@ type AppliedResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`                            // the one it is at
-	TakesOver     bool                   `protobuf:"varint,3,opt,name=takes_over,json=takesOver,proto3" json:"takes_over,omitempty"` // it holds writes until it leads; releases up to 90affe61 do not
+	TakesOver     bool                   `protobuf:"varint,3,opt,name=takes_over,json=takesOver,proto3" json:"takes_over,omitempty"` // it holds writes until it leads; releases up to 0.5.0 do not
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -1,6 +1,6 @@
 // Package reason recovers the store.Reason of an error that has only a code and a message.
 //
-// Releases up to 985fcee3 know no reasons. Their nodes send none, and the answers that a cp group stores have
+// Releases up to 0.3.0 know no reasons. Their nodes send none, and the answers that a cp group stores have
 // none, because replicas of all releases must have equal rows. These releases also read the phrases below, so
 // the messages must keep them.
 package reason

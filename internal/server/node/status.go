@@ -1,10 +1,8 @@
 package node
 
 import (
-	"cmp"
 	"maps"
 	"os"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -133,16 +131,4 @@ func (c *circuits) list() []string {
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.open, func(_ string, changed time.Time) bool { return time.Since(changed) > circuitMemory })
 	return slices.Sorted(maps.Keys(c.open))
-}
-
-// release is the name of the build. Set it with go build -ldflags "-X
-// github.com/dialkv/dialkv/internal/server/node.release=NAME".
-var release string
-
-// Version returns the name of the build or, if it has none, the version that Go recorded.
-func Version() string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		return cmp.Or(release, info.Main.Version, "devel")
-	}
-	return cmp.Or(release, "devel")
 }

@@ -287,7 +287,7 @@ func TestFormatTellsTheProgressToTheNewestVersion(t *testing.T) {
 	})
 }
 
-// Nodes of release 985fcee3 use the floor if all nodes have a record.
+// Nodes of release 0.3.0 use the floor if all nodes have a record.
 func TestFloorReaderRecordsExistOnlyAtVersionTwo(t *testing.T) {
 	withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
 		for step := first; step <= newest; step++ {

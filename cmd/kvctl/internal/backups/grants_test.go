@@ -187,7 +187,7 @@ func TestGrantsReturnFromABackupWithoutOrigin(t *testing.T) {
 	})
 }
 
-// withoutOrigin returns a backup of one group as release 985fcee3 writes it.
+// withoutOrigin returns a backup of one group as release 0.3.0 writes it.
 func withoutOrigin(t *testing.T, file []byte) []byte {
 	m, _, err := archive.Verify(bytes.NewReader(file))
 	must(t, err)
@@ -200,7 +200,7 @@ func withoutOrigin(t *testing.T, file []byte) []byte {
 	return slices.Concat(file[:group.Offset+group.Bytes], end.Bytes())
 }
 
-// A client or a node of release 985fcee3 publishes a keyspace without its grants.
+// A client or a node of release 0.3.0 publishes a keyspace without its grants.
 func TestUsersFlagReturnsGrantsThatAnEarlierRestoreLeftOut(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := start(t, secure)

@@ -338,7 +338,7 @@ func (d *Diagnosis) versions(e Examination) {
 	for _, n := range e.Nodes {
 		if users && n.Status.GetVersion() != "" && !n.Status.GetRights() {
 			d.add(Finding{
-				Severity: Fault, Node: n.ID, What: n.ID + " runs an earlier release, which does not enforce permissions",
+				Severity: Fault, Node: n.ID, What: n.ID + " runs a release before 0.2.0, which does not enforce permissions",
 				remedy: advice.Text("kvnode of the release that the other nodes have"),
 			})
 		}

@@ -19,7 +19,7 @@ func (d *Diagnosis) diskSpace(n clusterstate.Node, m Metrics) {
 	}
 	disk := n.Status.GetDisk()
 	size, free := float64(disk.GetSize()), float64(disk.GetFree())
-	if disk == nil && n.Status != nil { // releases up to 985fcee3 show their disks only in the metrics
+	if disk == nil && n.Status != nil { // releases up to 0.3.0 show their disks only in the metrics
 		size, free = m.Sum("kv_node_disk_size_bytes"), m.Sum("kv_node_disk_free_bytes")
 	}
 	if size == 0 {

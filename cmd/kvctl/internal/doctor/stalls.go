@@ -57,7 +57,7 @@ func replicationFinding(node, peer string, r *kvpb.ReplicaStatus) Finding {
 	}
 }
 
-// stalledReplicas returns the replicas of a node that report stalls. Release c7b9f921 has them only in its metrics,
+// stalledReplicas returns the replicas of a node that report stalls. Release 0.6.0 has them only in its metrics,
 // and only for ap.
 func stalledReplicas(n clusterstate.Node, m Metrics) []*kvpb.ReplicaStatus {
 	replicas := slices.DeleteFunc(slices.Clone(n.Status.GetReplicas()), func(r *kvpb.ReplicaStatus) bool { return r.GetStalls() == nil })

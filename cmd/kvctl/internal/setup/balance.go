@@ -61,7 +61,7 @@ func callNew[Q, R any](ctx context.Context, c localcluster.Cluster, method targe
 }
 
 var errNoBalancing = &store.Error{
-	Code: store.Unavailable, Op: "balance", Msg: "a node runs an earlier release, which does not balance",
+	Code: store.Unavailable, Op: "balance", Msg: "a node runs a release before 0.3.0, which does not balance",
 	Try: "restart all nodes with this release; then " + advice.Upgrade().String(),
 }
 

@@ -330,7 +330,7 @@ func (cs *Commands) ClusterRemove() *cobra.Command {
 func (cs *Commands) cancelRemoval(ctx context.Context, c localcluster.Cluster, node string) error {
 	_, err := callNew(ctx, c, kvpb.AdminClient.CancelRemoval, &kvpb.CancelRemovalRequest{Node: node}, &store.Error{
 		Code: store.Unavailable, Op: "remove", Try: "restart a node with this release",
-		Msg: "a node runs an earlier release, which cannot cancel a removal",
+		Msg: "a node runs a release before 0.4.0, which cannot cancel a removal",
 	})
 	if err != nil {
 		return err

@@ -62,7 +62,7 @@ func (k answerRow) in(s *session) *logpb.Answers {
 	return &row
 }
 
-// withoutReason returns an answer as it is stored. Releases up to 985fcee3 store no reason, and the rows of
+// withoutReason returns an answer as it is stored. Releases up to 0.3.0 store no reason, and the rows of
 // replicas must not differ.
 func withoutReason(a *logpb.Answer) *logpb.Answer {
 	if a.Reason == "" {

@@ -23,7 +23,7 @@ const UnknownTTL = time.Duration(math.MaxInt64)
 
 // ErrUnknownTTL is the error of a command that needs to know an UnknownTTL.
 var ErrUnknownTTL = clusterversion.TryUpgrade.On(&store.Error{
-	Code: store.Unsupported, Msg: "the node that responded runs an earlier release, which does not report the remaining TTL of a key",
+	Code: store.Unsupported, Msg: "the node that responded runs a release before 0.3.0, which does not report the remaining TTL of a key",
 })
 
 // WithTTL returns an item with its remaining time. If a node of an earlier release has left that out, it

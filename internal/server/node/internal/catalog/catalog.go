@@ -95,7 +95,7 @@ type view struct {
 	signing *token.SigningKey
 	step    clusterversion.Step   // of which Topology.Version is the version
 	paused  bool                  // balancing is paused
-	readers []string              // nodes with a record for release 985fcee3: see MirrorVersion
+	readers []string              // nodes with a record for release 0.3.0: see MirrorVersion
 	backup  time.Time             // when the last recorded backup began; zero without a record
 	gates   map[uint64]logpb.Gate // by keyspace
 	floor   *Floor

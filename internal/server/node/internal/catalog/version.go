@@ -65,7 +65,7 @@ func decodeStep(b []byte) (clusterversion.Step, error) {
 	return min(clusterversion.Step(n), clusterversion.Newest.Step()), err
 }
 
-// MirrorVersion runs until ctx ends, and makes nodes of release 985fcee3 follow the version in their use of
+// MirrorVersion runs until ctx ends, and makes nodes of release 0.3.0 follow the version in their use of
 // the floor. They use it if every node has a record floor-reader/<node>. So this node has its record
 // exactly while the version allows the floor and such nodes can still run. Nothing else reads the records.
 func (c *Catalog) MirrorVersion(ctx context.Context, node string) error {

@@ -35,7 +35,7 @@ func (c *Controller) Space(ctx context.Context, t shard.Topology) shard.Space {
 	return spaceOf(c.cfg.statuses(ctx, t))
 }
 
-// spaceOf returns the space that nodes report. Those of releases up to 985fcee3 report none.
+// spaceOf returns the space that nodes report. Those of releases up to 0.3.0 report none.
 func spaceOf(statuses map[string]*kvpb.StatusResponse) shard.Space {
 	space := shard.Space{Room: make(map[string]uint64), Sizes: make(map[store.GroupID]uint64)}
 	for node, status := range statuses {
