@@ -140,7 +140,7 @@ func (cs *Commands) NodeRecover() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&dir, "data", "", "data directory of a node that is not in a local cluster")
 	cmd.Flags().BoolVar(&yes, "yes", false, "change the node; without it, only show what the node has")
-	cmd.Flags().StringVar(&report, "report", "", "write what the node has to this `file`, for kvctl cluster recover --from")
+	cmd.Flags().StringVar(&report, "report", "", "write what the node has to this `file`, for the --from of cluster recover")
 	file.AddFlags(cmd)
 	return cmd
 }
