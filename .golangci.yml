@@ -33,6 +33,17 @@ linters:
           files: ["!$test", "!${config-path}/membership/**"]
           deny:
             - {pkg: github.com/hashicorp/memberlist, desc: "use package membership"}
+        # The in-memory disk separates names with a slash, also on Windows. The exceptions use only the real disk.
+        disk-paths:
+          files:
+            - "${config-path}/{store,internal/engine,internal/server/node,internal/ops/localcluster,internal/testing/dirdamage,jepsen-lite/nemesis}/**"
+            - "!$test"
+            - "!${config-path}/internal/engine/power.go"
+            - "!${config-path}/internal/server/node/{internal/datadir/trim,pagetest/pagetest}.go"
+            - "!${config-path}/internal/ops/localcluster/{certs,memorycerts,ownership,process,registry,start}.go"
+            - "!${config-path}/jepsen-lite/nemesis/internal/operator/setbacks.go"
+          deny:
+            - {pkg: path/filepath, desc: "a path may be on the in-memory disk; use PathJoin, PathDir and PathBase of its vfs.FS"}
         # Parts, from the bottom up. Each rule lists the folders that may import the part.
         replicas:
           files: ["!$test", "!${config-path}/{store/ap,store/cp,internal/server/node}/**"]

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -50,8 +49,8 @@ func (g guarded) Create(name string, category vfs.DiskWriteCategory) (f vfs.File
 		return guardedBlob{guardedFile{newBufferedTable(patient{f, g.e}), g.e}}, nil
 	}
 	small := guardedFile{patient{f, g.e}, g.e}
-	if isManifest(name) {
-		return &manifest{guardedFile: small, name: filepath.Base(name), release: g.e.WatchOpen(name)}, nil
+	if base := g.PathBase(name); strings.HasPrefix(base, "MANIFEST-") {
+		return &manifest{guardedFile: small, name: base, release: g.e.WatchOpen(name)}, nil
 	}
 	return small, nil
 }

@@ -7,8 +7,6 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
-	"path/filepath"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -31,8 +29,6 @@ type manifest struct {
 	written prefix
 	release func() // of WatchOpen
 }
-
-func isManifest(path string) bool { return strings.HasPrefix(filepath.Base(path), "MANIFEST-") }
 
 func (m *manifest) Write(b []byte) (int, error) {
 	// The checksum comes first, because the disk may change b.
@@ -93,7 +89,7 @@ func (e *Engine) checkManifest(path string) error {
 	if _, err := fmt.Sscanf(string(line), "%s %d %x", &name, &synced.length, &synced.sum); err != nil || !bytes.Equal(line, sumLine(name, synced)) {
 		return damagedSums(e.Path(sumFile))
 	}
-	if name != filepath.Base(path) {
+	if name != e.cfg.FS.PathBase(path) {
 		return nil
 	}
 	return synced.check(e.cfg.FS, path)

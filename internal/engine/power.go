@@ -74,7 +74,8 @@ type volatile struct {
 	dir string
 
 	mu    sync.Mutex
-	notes *os.File        // created with the first file, when the directory is already locked
+	begun bool            // notesFile was emptied; that waits for the first file, when the directory is locked
+	notes *os.File        // open only while a file with a note is, because Windows cannot remove an open file
 	files []*volatileFile // in the order of their notes; nil for an unused note
 }
 
@@ -84,7 +85,7 @@ type volatileFile struct {
 	disk            *volatile
 	name            string // relative to disk.dir
 	synced, written int64  // bytes
-	closed          bool
+	closed          bool   // guarded by disk.mu
 }
 
 // Unwrap returns the underlying disk, for functions that check its type.
@@ -158,13 +159,14 @@ func (d *volatile) rename(from, to string) error {
 	return d.write(i)
 }
 
-func (d *volatile) add(f *volatileFile) (err error) {
+func (d *volatile) add(f *volatileFile) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.notes == nil {
-		if d.notes, err = os.Create(filepath.Join(d.dir, notesFile)); err != nil {
+	if !d.begun {
+		if err := os.WriteFile(filepath.Join(d.dir, notesFile), nil, 0o666); err != nil {
 			return err
 		}
+		d.begun = true
 	}
 	i := slices.Index(d.files, nil)
 	if i < 0 {
@@ -189,12 +191,21 @@ func (d *volatile) note(f *volatileFile) error {
 	return d.write(i)
 }
 
-func (d *volatile) write(i int) error {
+func (d *volatile) write(i int) (err error) {
+	if d.notes == nil {
+		if d.notes, err = os.OpenFile(filepath.Join(d.dir, notesFile), os.O_WRONLY, 0); err != nil {
+			return err
+		}
+	}
 	note := bytes.Repeat([]byte(" "), noteSize)
 	if f := d.files[i]; f != nil {
 		copy(note, fmt.Sprintf(noteFormat, f.synced, f.written, f.name))
 	}
-	_, err := d.notes.WriteAt(note, int64(i)*noteSize)
+	_, err = d.notes.WriteAt(note, int64(i)*noteSize)
+	if !slices.ContainsFunc(d.files, func(f *volatileFile) bool { return f != nil && !f.closed }) {
+		err = errors.Join(err, d.notes.Close())
+		d.notes = nil
+	}
 	return err
 }
 
@@ -224,6 +235,8 @@ func (f *volatileFile) sure(err error) error {
 }
 
 func (f *volatileFile) Close() error {
+	f.disk.mu.Lock()
 	f.closed = true
+	f.disk.mu.Unlock()
 	return errors.Join(f.File.Close(), f.disk.note(f))
 }

@@ -3,14 +3,25 @@ package engine
 import (
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/store"
 )
+
+// withoutLock hides the lock file of an engine, which Windows lets no other process read.
+type withoutLock struct{ fs.FS }
+
+func (w withoutLock) ReadDir(name string) ([]fs.DirEntry, error) {
+	entries, err := fs.ReadDir(w.FS, name)
+	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "LOCK" }), err
+}
 
 // What a power cut leaves of an engine is what it would find after one: all up to the last
 // sync, and nothing of what came behind.
@@ -32,7 +43,7 @@ func TestPowerCutTakesWhatWasNotSynced(t *testing.T) {
 	var after string
 	for lost := int64(0); lost == 0; { // until the log's writer has come that far
 		after = t.TempDir()
-		if err := os.CopyFS(after, os.DirFS(dir)); err != nil {
+		if err := os.CopyFS(after, withoutLock{os.DirFS(dir)}); err != nil {
 			t.Fatal(err)
 		}
 		if lost, err = CutPower(after); err != nil {
@@ -56,6 +67,7 @@ func TestPowerCutTakesWhatWasNotSynced(t *testing.T) {
 }
 
 func TestPowerCutKnowsFilesByTheirLastName(t *testing.T) {
+	const removesOpenFiles = runtime.GOOS != "windows"
 	dir := t.TempDir()
 	disk := Volatile(dir)
 	begin := func(name string, open func(string) (vfs.File, error)) vfs.File {
@@ -85,6 +97,7 @@ func TestPowerCutKnowsFilesByTheirLastName(t *testing.T) {
 	write(log, "new")
 	must(log.SyncData())
 	write(log, "er")
+	defer log.Close()
 
 	part := begin("part", create)
 	write(part, "never synced")
@@ -93,13 +106,22 @@ func TestPowerCutKnowsFilesByTheirLastName(t *testing.T) {
 
 	first := begin("twice", create)
 	write(first, "1")
+	if !removesOpenFiles {
+		must(first.Close())
+	}
 	second := begin("twice", create)
+	defer second.Close()
 	write(second, "22")
 	must(second.Sync())
-	write(first, "1") // to a file that has no name any more
+	if removesOpenFiles {
+		write(first, "1") // to a file that has no name any more
+	}
 
 	gone := begin("gone", create)
 	write(gone, "3")
+	if !removesOpenFiles {
+		must(gone.Close())
+	}
 	must(disk.Remove(filepath.Join(dir, "gone")))
 
 	if lost, err := CutPower(dir); lost != int64(len("er"+"never synced")) || err != nil {

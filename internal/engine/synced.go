@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -102,7 +101,7 @@ func (s *syncedLogs) start() error {
 
 // note records that a prefix of a log is on disk.
 func (s *syncedLogs) note(path string, synced prefix) error {
-	isNew, err := s.write(filepath.Base(path), synced)
+	isNew, err := s.write(s.e.cfg.FS.PathBase(path), synced)
 	if isNew && err == nil {
 		return s.sync()
 	}
@@ -150,7 +149,7 @@ func (s *syncedLogs) stopTimer() vfs.File {
 func (s *syncedLogs) forget(path string) {
 	s.writing <- struct{}{}
 	defer func() { <-s.writing }()
-	delete(s.logs, filepath.Base(path))
+	delete(s.logs, s.e.cfg.FS.PathBase(path))
 }
 
 // close closes the file, and syncs it first unless the engine has failed. The database must be closed.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -96,7 +95,7 @@ func (d *trialDisk) List(dir string) ([]string, error) {
 }
 
 func (d *trialDisk) Open(path string, opts ...vfs.OpenOption) (vfs.File, error) {
-	if err := d.lost[filepath.Base(path)]; err != nil {
+	if err := d.lost[d.PathBase(path)]; err != nil {
 		return nil, err
 	}
 	d.opened = path
@@ -105,7 +104,7 @@ func (d *trialDisk) Open(path string, opts ...vfs.OpenOption) (vfs.File, error) 
 
 // Stat describes a lost log as an empty file. Pebble asks for the size of logs that it does not need.
 func (d *trialDisk) Stat(path string) (vfs.FileInfo, error) {
-	if d.lost[filepath.Base(path)] == nil {
+	if d.lost[d.PathBase(path)] == nil {
 		return d.FS.Stat(path)
 	}
 	empty, err := nowhere()
