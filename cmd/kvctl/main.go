@@ -16,9 +16,7 @@ import (
 	"context"
 	"errors"
 	"os"
-	"os/signal"
 	"sync"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -35,6 +33,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/reach"
 	"github.com/dialkv/dialkv/internal/server/nodeflags"
+	"github.com/dialkv/dialkv/internal/sys/osproc"
 )
 
 //go:generate go test ./internal/tutorial -run Pages -rewrite -timeout 20m
@@ -44,7 +43,7 @@ func main() { os.Exit(run()) }
 // run executes the command line and returns the exit status.
 func run() int {
 	cobra.EnableCommandSorting = false // the help lists commands by use
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := osproc.NotifyContext(context.Background())
 	defer stop()
 	cli.EnableEscapes(os.Stdout, os.Stderr)
 	ui := &cli.Console{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: os.Getenv}

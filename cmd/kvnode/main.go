@@ -10,15 +10,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
-	"syscall"
 
 	"github.com/dialkv/dialkv/internal/server/nodeflags"
+	"github.com/dialkv/dialkv/internal/sys/osproc"
 	"github.com/dialkv/dialkv/store"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := osproc.NotifyContext(context.Background())
 	stderr := nodeflags.NewOutput(os.Stderr)
 	err := nodeflags.Run(ctx, os.Args[1:], os.Getenv, os.Stdout, stderr, nil)
 	stop()

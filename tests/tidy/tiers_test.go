@@ -12,9 +12,11 @@ import (
 // run their own test binary. A plain go test skips their tests that start processes.
 var startProcesses = []string{
 	"cmd/kvctl/internal/supervisor/family_test.go",
+	"cmd/kvctl/internal/supervisor/work_windows_test.go",
 	"internal/link/linktest/namespaces.go",
 	"internal/ops/localcluster/netns_test.go",
 	"internal/ops/localcluster/registry_test.go",
+	"internal/sys/osproc/osproc_test.go",
 	"jepsen-lite/lab/mutants_test.go",
 	"jepsen-lite/sim/mutants_test.go",
 	"jepsen-lite/sim/trial_test.go",

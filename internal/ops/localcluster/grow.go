@@ -32,7 +32,7 @@ func (p *Procs) Add(ctx context.Context, name string) (string, error) {
 		}
 		e.Nodes = append(e.Nodes, placed...)
 		added = placed[0]
-		if err := e.spawn(p.command, &added); err != nil {
+		if err := e.spawn(p.command, p.env, &added); err != nil {
 			return err
 		}
 		e.Nodes[len(e.Nodes)-1] = added

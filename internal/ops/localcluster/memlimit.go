@@ -12,7 +12,7 @@ import (
 // RestartWithin is Restart with a soft memory limit for the node's process, which holds until the
 // next start.
 func (p *Procs) RestartWithin(ctx context.Context, bytes int64, name string) error {
-	return p.restart(ctx, append([]string{"env", fmt.Sprint("GOMEMLIMIT=", bytes)}, p.command...), name)
+	return p.restart(ctx, p.command, append([]string{fmt.Sprint("GOMEMLIMIT=", bytes)}, p.env...), name)
 }
 
 // Collections returns how many garbage collections a node has run since it started.

@@ -150,7 +150,7 @@ func (n *Netns) Move(ctx context.Context) error {
 		if err := e.keepCopy(); err != nil {
 			return err
 		}
-		_, err := e.spawnMissing(n.command)
+		_, err := e.spawnMissing(n.command, n.env)
 		return err
 	})
 	if err != nil {

@@ -103,8 +103,8 @@ func (e Entry) Cluster() (most shard.Incarnation) {
 // DiskFull reports whether the disk with a node's data is full.
 func (e Entry) DiskFull(id string) bool { return engine.DiskFull(e.data(id)) }
 
-// spawn starts the process of a node and records it in p.
-func (e Entry) spawn(command []string, p *Process) error {
+// spawn starts the process of a node and records it in p. env has additional variables, as NAME=VALUE.
+func (e Entry) spawn(command, env []string, p *Process) error {
 	if err := e.configure(p); err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (e Entry) spawn(command []string, p *Process) error {
 		return err
 	}
 	cmd := exec.Command(command[0], append(args, certs...)...)
-	cmd.Env = slices.Concat(environment(), p.Settings, p.protocolVariables()) // the last value of a name counts
+	cmd.Env = slices.Concat(environment(), p.Settings, p.protocolVariables(), env) // the last value of a name counts
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = dir, out, out, detached()
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("localcluster: start %s: %w", p.ID, err)
@@ -238,6 +238,28 @@ func (e Entry) lastWords(id string) (last, try string) {
 		}
 	}
 	return last, try
+}
+
+// send sends a signal to the process if it is still the one that was started. It reports whether
+// the process existed.
+func (p Process) send(sig syscall.Signal) (bool, error) {
+	handle, err := os.FindProcess(p.PID) // on Linux and Windows, the handle keeps the pid from being used again
+	if err == nil {
+		defer func() { _ = handle.Release() }()
+	}
+	if !p.alive() {
+		return false, nil
+	}
+	if err == nil {
+		err = deliver(handle, sig)
+	}
+	if errors.Is(err, os.ErrProcessDone) {
+		return false, nil
+	}
+	if err != nil {
+		return true, p.refused(sig, err)
+	}
+	return true, nil
 }
 
 // signal sends a signal to the process, and returns Unavailable if the process is down.

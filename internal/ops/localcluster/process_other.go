@@ -1,8 +1,9 @@
-//go:build !unix
+//go:build !unix && !windows
 
 package localcluster
 
 import (
+	"os"
 	"syscall"
 
 	"github.com/dialkv/dialkv/store"
@@ -22,10 +23,10 @@ func inspect(int) (started string, paused, ok bool) { return "", false, false }
 
 func (p Process) startedInLocalTime() bool { return false }
 
-func (p Process) send(syscall.Signal) (bool, error) { return false, unsupported() }
+func deliver(*os.Process, syscall.Signal) error { return unsupported() }
 
 func lockFile(string) (unlock func(), err error) { return nil, unsupported() }
 
 func unsupported() error {
-	return &store.Error{Code: store.Unsupported, Msg: "clusters of processes need a Unix system", Try: "kvctl demo, or check run --world local, which run all nodes in one process; --seeds for a cluster on other machines"}
+	return &store.Error{Code: store.Unsupported, Msg: "clusters of processes need Unix or Windows", Try: "kvctl demo, or check run --world local, which run all nodes in one process; --seeds for a cluster on other machines"}
 }

@@ -101,26 +101,7 @@ func runPS(pid int, env ...string) (started string, state byte) {
 	return strings.TrimSpace(began), condition[0]
 }
 
-// send sends a signal to the process if it is still the one that was started. It reports whether
-// the process existed.
-func (p Process) send(sig syscall.Signal) (bool, error) {
-	handle, err := os.FindProcess(p.PID) // on Linux a handle that keeps the pid from being used again
-	if err != nil {
-		return false, nil
-	}
-	defer func() { _ = handle.Release() }()
-	if !p.alive() {
-		return false, nil
-	}
-	err = handle.Signal(sig)
-	if errors.Is(err, os.ErrProcessDone) {
-		return false, nil
-	}
-	if err != nil {
-		return true, p.refused(sig, err)
-	}
-	return true, nil
-}
+func deliver(p *os.Process, sig syscall.Signal) error { return p.Signal(sig) }
 
 // lockFile locks a file, and waits while another process holds the lock.
 func lockFile(path string) (unlock func(), err error) {

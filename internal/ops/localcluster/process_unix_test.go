@@ -1,5 +1,7 @@
 //go:build unix
 
+// Not on Windows: the tests cover /proc and ps.
+
 package localcluster
 
 import (
@@ -33,26 +35,5 @@ func TestStartTimeDoesNotDependOnTheTimeZone(t *testing.T) {
 	t.Setenv("TZ", "JST-9")
 	if after, _ := fromPS(os.Getpid()); after != before {
 		t.Errorf("the process started at %q, and then at %q", before, after)
-	}
-}
-
-func TestUpdateIsOneAtATime(t *testing.T) {
-	r := testRegistry(t)
-	done := make(chan error)
-	for range 20 {
-		go func() {
-			done <- r.update("t", func(e *Entry) error {
-				e.Nodes = append(e.Nodes, Process{ID: "n"})
-				return nil
-			})
-		}()
-	}
-	for range 20 {
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	}
-	if e, err := r.Entry("t"); err != nil || len(e.Nodes) != 20 {
-		t.Errorf("%d changes are left, %v", len(e.Nodes), err)
 	}
 }

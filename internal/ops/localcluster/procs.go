@@ -32,6 +32,7 @@ type Procs struct {
 	registry *Registry
 	name     string
 	command  []string
+	env      []string      // StartConfig.Env
 	clients  *link.Rules   // for the links between our clients and the nodes
 	outside  *link.Outside // dials the nodes for our clients
 	place    placer        // assigns addresses to nodes that are added
@@ -309,16 +310,16 @@ func (p *Procs) switchState(ctx context.Context, name string, sig syscall.Signal
 // Restart starts a node again with the data on its disk. A running node is stopped first, in an
 // orderly way. Restart returns when the node has the present link rules and is ready.
 func (p *Procs) Restart(ctx context.Context, name string) error {
-	return p.restart(ctx, p.command, name)
+	return p.restart(ctx, p.command, p.env, name)
 }
 
 // RestartBy is Restart with the kvnode program at a path. That program runs the node until the next
 // start.
 func (p *Procs) RestartBy(ctx context.Context, program, name string) error {
-	return p.restart(ctx, []string{program}, name)
+	return p.restart(ctx, []string{program}, nil, name)
 }
 
-func (p *Procs) restart(ctx context.Context, command []string, name string) error {
+func (p *Procs) restart(ctx context.Context, command, env []string, name string) error {
 	n, err := p.process(name)
 	if err != nil {
 		return err
@@ -336,7 +337,7 @@ func (p *Procs) restart(ctx context.Context, command []string, name string) erro
 			return err
 		}
 		faults = e.Faults
-		return e.spawn(command, n)
+		return e.spawn(command, env, n)
 	})
 	if err != nil {
 		return err

@@ -132,7 +132,7 @@ func (r *Registry) unknown(name string) error {
 }
 
 func readEntry(path string) (Entry, error) {
-	b, err := os.ReadFile(path)
+	b, err := atomicfile.ReadFile(path)
 	if err != nil {
 		return Entry{}, fmt.Errorf("localcluster: %w", err)
 	}
@@ -159,7 +159,7 @@ func (r *Registry) Names() ([]string, error) {
 
 // Current returns the cluster that commands use if they name none, or "".
 func (r *Registry) Current() string {
-	b, err := os.ReadFile(filepath.Join(r.dir, "current"))
+	b, err := atomicfile.ReadFile(filepath.Join(r.dir, "current"))
 	if err != nil {
 		return ""
 	}

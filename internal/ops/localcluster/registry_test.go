@@ -48,10 +48,13 @@ func TestRegistryIsWhereTheEnvironmentSays(t *testing.T) {
 // A pid that is used again belongs to another process, which must never be signalled.
 func TestRecycledPidIsDownAndNotSignalled(t *testing.T) {
 	linktest.Large(t) // it starts processes
-	if runtime.GOOS == "windows" {
-		t.Skip("clusters of processes need a Unix system")
-	}
 	cmd := exec.Command("sleep", "60")
+	if runtime.GOOS == "windows" {
+		cmd = exec.Command("cmd") // waits for its input
+	}
+	if _, err := cmd.StdinPipe(); err != nil {
+		t.Fatal(err)
+	}
 	if err := cmd.Start(); err != nil {
 		t.Skip(err)
 	}
@@ -128,5 +131,26 @@ func TestOnlyTheFounderHasNoNodesToJoin(t *testing.T) {
 	e.Founded = true
 	if e.join("n1") != "b,c" || e.join("n3") != "a,b" {
 		t.Errorf("later: %q %q", e.join("n1"), e.join("n3"))
+	}
+}
+
+func TestUpdateIsOneAtATime(t *testing.T) {
+	r := testRegistry(t)
+	done := make(chan error)
+	for range 20 {
+		go func() {
+			done <- r.update("t", func(e *Entry) error {
+				e.Nodes = append(e.Nodes, Process{ID: "n"})
+				return nil
+			})
+		}()
+	}
+	for range 20 {
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	}
+	if e, err := r.Entry("t"); err != nil || len(e.Nodes) != 20 {
+		t.Errorf("%d changes are left, %v", len(e.Nodes), err)
 	}
 }

@@ -31,7 +31,7 @@ func (p *Procs) Secure(ctx context.Context, progress func(string)) error {
 // startMissing starts the nodes that are down, and waits until all nodes are ready.
 func (p *Procs) startMissing(ctx context.Context) error {
 	err := p.registry.update(p.name, func(e *Entry) error {
-		_, err := e.spawnMissing(p.command)
+		_, err := e.spawnMissing(p.command, p.env)
 		return err
 	})
 	if err != nil {

@@ -43,6 +43,7 @@ type StartConfig struct {
 	Dir     string   // default: the cluster's present directory, or the registry's DataDir
 	Nodes   int      // default: the cluster's present number of nodes, or 3
 	Command []string // program that runs a node, and its first arguments
+	Env     []string // additional environment variables of the nodes, as NAME=VALUE
 	// Port, if not 0, fixes the ports of a new cluster. The first node has the six ports from Port on, and each
 	// further node the ports ten above those of the one before.
 	Port int
@@ -81,7 +82,7 @@ func (r *Registry) Start(ctx context.Context, cfg StartConfig) (*Procs, error) {
 	err := r.update(cfg.Name, func(e *Entry) (err error) {
 		if err = r.resolve(e, cfg); err == nil {
 			e.Bare, again = cfg.Bare, e.Founded
-			started, err = e.spawnMissing(cfg.Command)
+			started, err = e.spawnMissing(cfg.Command, cfg.Env)
 		}
 		return err
 	})
@@ -93,7 +94,7 @@ func (r *Registry) Start(ctx context.Context, cfg StartConfig) (*Procs, error) {
 		err = p.UseCerts(cfg.Certs)
 	}
 	if err == nil {
-		p.place = cfg.placer()
+		p.place, p.env = cfg.placer(), cfg.Env
 		err = p.awaitAll(ctx, cfg.Progress, again)
 	}
 	if err == nil {
@@ -197,7 +198,7 @@ func (e *Entry) create(dir string, nodes int, place placer) error {
 
 // spawnMissing starts the nodes that are down and resumes those that are paused. If no node was
 // running, it also drops the fault rules.
-func (e *Entry) spawnMissing(command []string) (started []Process, err error) {
+func (e *Entry) spawnMissing(command, env []string) (started []Process, err error) {
 	if err := e.checkOwnership(); err != nil {
 		return nil, err
 	}
@@ -209,7 +210,7 @@ func (e *Entry) spawnMissing(command []string) (started []Process, err error) {
 			}
 			continue
 		}
-		if err := e.spawn(command, n); err != nil {
+		if err := e.spawn(command, env, n); err != nil {
 			return started, err
 		}
 		started = append(started, *n)

@@ -48,12 +48,21 @@ func Write(path string, perm fs.FileMode, fill func(*os.File) error) error {
 		err = tmp.Sync()
 	}
 	if err = errors.Join(err, tmp.Close()); err == nil {
-		err = rename(tmp.Name(), path)
+		err = retryInUse(func() error { return os.Rename(tmp.Name(), path) })
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(tmp.Name()))
 	}
 	return nil
+}
+
+// ReadFile is os.ReadFile for a file that another process may be replacing.
+func ReadFile(path string) (data []byte, err error) {
+	err = retryInUse(func() error {
+		data, err = os.ReadFile(path)
+		return err
+	})
+	return data, err
 }
 
 // createTemp creates a new file beside path. Unlike those of os.CreateTemp, its

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-func rename(from, to string) error { return os.Rename(from, to) }
+func retryInUse(do func() error) error { return do() }
 
 // CopyOwner gives f the user and the group of another file, if the process is permitted to.
 func CopyOwner(f *os.File, from os.FileInfo) {

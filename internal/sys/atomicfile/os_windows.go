@@ -8,11 +8,11 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// rename is os.Rename. Windows does not replace a file while another process reads it, so rename
-// tries again for two seconds.
-func rename(from, to string) error {
+// retryInUse calls do, and repeats it for two seconds while its file is in use. Windows neither replaces a file
+// that another process is reading, nor opens one that is being replaced.
+func retryInUse(do func() error) error {
 	for wait := time.Millisecond; ; wait *= 2 {
-		err := os.Rename(from, to)
+		err := do()
 		inUse := errors.Is(err, windows.ERROR_SHARING_VIOLATION) || errors.Is(err, windows.ERROR_ACCESS_DENIED)
 		if !inUse || wait > time.Second {
 			return err

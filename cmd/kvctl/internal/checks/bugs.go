@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/sys/osproc"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/bugs"
@@ -165,7 +165,7 @@ func (r *bugRow) run(ctx context.Context, seed int64) bugRun {
 	cmd := exec.CommandContext(ctx, self, "check", "bugs", "--trial", strconv.Itoa(r.index), "--seed", strconv.FormatInt(seed, 10))
 	cmd.Env = append(os.Environ(), mutant.Switch(r.Bug))
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	cmd.Cancel = func() error { return osproc.Terminate(cmd.Process) }
 	cmd.WaitDelay = rowGrace
 	err = cmd.Run()
 	var f bugs.Finding

@@ -31,7 +31,8 @@ SIGTERM, SIGHUP and SIGQUIT, when kvctl itself is killed, and when the lock cann
 get SIGTERM, and SIGKILL after five seconds. If two thirds of --ttl have passed without a renewal,
 SIGKILL follows after about a fifth of --ttl, and the exit status is 1. If the lock's key is deleted,
 they are killed at once. Processes that still run when the command exits normally continue without
-the lock. On Windows only the command itself is stopped, and not if kvctl is killed.
+the lock. Windows has no SIGTERM: the processes get only the Ctrl-C of their console before they
+are killed, and they continue while kvctl is suspended.
 
 A process that was paused may continue after it has lost the lock. A write with
 --fence "$KV_FENCE" succeeds only while the lock is held. Its keys must be in the lock's group: in a

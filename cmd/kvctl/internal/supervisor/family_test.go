@@ -1,5 +1,7 @@
 //go:build unix
 
+// Not on Windows: a job object replaces the process table there.
+
 package supervisor
 
 import (

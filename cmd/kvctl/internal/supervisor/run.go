@@ -4,6 +4,8 @@ import (
 	"context"
 	"os/exec"
 	"syscall"
+
+	"github.com/dialkv/dialkv/internal/sys/osproc"
 )
 
 // Run runs a command that has no lease, and so needs no supervisor process. It returns the exit status as a shell
@@ -13,12 +15,7 @@ func (c Command) Run(ctx context.Context) (status int, err error) {
 	cmd := exec.CommandContext(ctx, c.Args[0], c.Args[1:]...) // #nosec G204 -- the user has named it
 	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Env = c.Stdin, c.Stdout, c.Stderr, c.Env
 	cmd.WaitDelay = EndTimeout
-	cmd.Cancel = func() error {
-		if cmd.Process.Signal(syscall.SIGTERM) != nil { // Windows has no such signal
-			return cmd.Process.Kill()
-		}
-		return nil
-	}
+	cmd.Cancel = func() error { return osproc.Terminate(cmd.Process) }
 	if err := cmd.Run(); cmd.ProcessState == nil {
 		return 0, err
 	}

@@ -1,40 +1,14 @@
-//go:build !unix
+//go:build !unix && !windows
 
 package supervisor
 
 import (
 	"context"
-	"os/exec"
-	"time"
-
-	"github.com/dialkv/dialkv/store"
+	"errors"
 )
 
-// Start starts the command. On this system it can end only the command itself, not the
-// processes that the command has started, and only while kvctl runs.
-func Start(ctx context.Context, c Command, first Order) (*Work, error) {
-	cmd := exec.CommandContext(context.WithoutCancel(ctx), c.Args[0], c.Args[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Env = c.Stdin, c.Stdout, c.Stderr, c.Env
-	if err := cmd.Start(); err != nil {
-		return nil, err
-	}
-	reports := make(chan Report, 1)
-	expired := time.AfterFunc(first.Term, func() { _ = cmd.Process.Kill() })
-	go func() {
-		defer close(reports)
-		_ = cmd.Wait() // ProcessState has the exit status
-		reports <- Report{Status: max(cmd.ProcessState.ExitCode(), 0), Expired: !expired.Stop()}
-	}()
-	return &Work{Reports: reports, Tell: func(o Order) {
-		if o.Stop {
-			_ = cmd.Process.Kill()
-		} else if expired.Stop() {
-			expired.Reset(o.Term - store.Elapsed(o.Sent, time.Now()))
-		}
-	}}, nil
-}
+// Start fails: this system has no processes.
+func Start(context.Context, Command, Order) (*Work, error) { return nil, errors.ErrUnsupported }
 
-// Run returns Unsupported: this system has no supervisor process.
-func Run(context.Context, int, []string) error {
-	return &store.Error{Code: store.Unsupported, Msg: "a supervisor needs a Unix system", Try: "kvctl lock without --supervise"}
-}
+// Run fails: this system has no processes.
+func Run(context.Context, int, []string) error { return errors.ErrUnsupported }

@@ -12,9 +12,6 @@ import (
 	"runtime"
 	"strconv"
 	"syscall"
-	"time"
-
-	"github.com/dialkv/dialkv/store"
 )
 
 // The command is started by a supervisor, which is this program in a process of its own. The
@@ -28,8 +25,6 @@ import (
 const (
 	ordersFD  = 3 // where the supervisor reads orders, a JSON value each
 	reportsFD = 4 // where it writes reports
-
-	pollInterval = 50 * time.Millisecond // interval of the checks whether the work has ended
 )
 
 // Start starts the command under a supervisor. first is the first renewal.
@@ -70,27 +65,16 @@ func Start(ctx context.Context, c Command, first Order) (*Work, error) {
 	return &Work{Tell: func(o Order) { _ = to.Encode(o) }, Reports: out}, nil
 }
 
-// supervisor runs a command, and ends it with all processes that it has started.
-type supervisor struct {
-	orders  <-chan Order // closed when the holder has ended
-	reports *json.Encoder
-	exited  <-chan int // the exit status of the command
-	work    family
-
-	lease   Order // the last renewal, and when it arrived
-	heard   time.Time
-	stopped time.Time // when the work was asked to end, or zero
-	report  Report
-}
-
 // Run is the main function of the supervisor's process. It runs the command in the given
 // process group.
 func Run(ctx context.Context, group int, command []string) error {
 	syscall.CloseOnExec(ordersFD) // the command must not inherit them
 	syscall.CloseOnExec(reportsFD)
+	reports := json.NewEncoder(os.NewFile(reportsFD, "reports"))
 	s := &supervisor{
-		orders: readOrders(os.NewFile(ordersFD, "orders")), reports: json.NewEncoder(os.NewFile(reportsFD, "reports")),
-		work: family{root: os.Getpid()},
+		orders: readOrders(os.NewFile(ordersFD, "orders")),
+		tell:   func(r Report) { _ = reports.Encode(r) }, // an error means that the holder has ended
+		work:   family{root: os.Getpid()},
 	}
 	first, ok := <-s.orders
 	if !ok {
@@ -112,9 +96,6 @@ func Run(ctx context.Context, group int, command []string) error {
 	s.tell(s.report)
 	return nil
 }
-
-// tell sends a report to the holder. It ignores errors, which mean that the holder has ended.
-func (s *supervisor) tell(r Report) { _ = s.reports.Encode(r) }
 
 func readOrders(r io.Reader) <-chan Order {
 	orders := make(chan Order)
@@ -155,83 +136,4 @@ func reap(command int) <-chan int {
 		}
 	}()
 	return exited
-}
-
-// run returns when the command has ended, and the processes that it started have ended or may go
-// on.
-func (s *supervisor) run(ctx context.Context) {
-	asked := ctx.Done()
-	for s.stopped.IsZero() {
-		select {
-		case o, ok := <-s.orders:
-			if o.Leave {
-				return
-			}
-			s.hear(o, ok)
-		case <-asked:
-			s.stop()
-		case s.report.Status = <-s.exited:
-			s.exited = nil
-			switch {
-			case s.work.refresh() == 0:
-				return
-			case s.report.Status > 128: // ended by a signal, so it did not leave them running on purpose
-				s.stop()
-			default:
-				s.tell(Report{Status: s.report.Status, Left: true}) // the holder answers with an order
-			}
-		case <-time.After(min(max(s.lease.Term-s.age(), 0), time.Second)): // timers do not advance while the machine is suspended
-		}
-		if s.age() >= s.lease.Term {
-			s.report.Expired = true
-			s.stop()
-		}
-	}
-	s.end()
-}
-
-func (s *supervisor) hear(o Order, ok bool) {
-	switch {
-	case !ok:
-		s.orders = nil
-		s.stop()
-	case o.Stop:
-		s.stop()
-	case !o.Leave:
-		s.lease, s.heard = o, time.Now()
-	}
-}
-
-func (s *supervisor) stop() {
-	if s.stopped.IsZero() {
-		s.stopped = time.Now()
-	}
-}
-
-// age returns the time since the last renewal was sent. Sent comes from another process and has no
-// monotonic clock reading, so it is wrong if the wall clock was set back. The time since the
-// renewal arrived is then a lower limit.
-func (s *supervisor) age() time.Duration {
-	now := time.Now()
-	return max(store.Elapsed(s.heard, now), store.Elapsed(s.lease.Sent, now))
-}
-
-// end asks all processes to end, and returns when they have ended. It kills those that remain after
-// EndTimeout, or earlier if the lease ends earlier.
-func (s *supervisor) end() {
-	s.work.refresh()
-	for sig := syscall.SIGTERM; s.work.refresh() > 0; {
-		if s.age() >= s.lease.Kill || time.Since(s.stopped) >= EndTimeout {
-			sig = syscall.SIGKILL
-		}
-		s.work.signal(sig)
-		select {
-		case o, ok := <-s.orders:
-			s.hear(o, ok)
-		case <-time.After(pollInterval):
-		}
-	}
-	if s.exited != nil {
-		s.report.Status = <-s.exited
-	}
 }

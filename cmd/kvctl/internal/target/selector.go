@@ -298,8 +298,13 @@ func nodeCommandLine() []string {
 	if err != nil {
 		return []string{"kvnode"}
 	}
-	beside := strings.TrimSuffix(self, "kvctl") + "kvnode"
-	if info, err := os.Stat(beside); strings.HasSuffix(self, "kvctl") && err == nil && info.Mode().IsRegular() {
+	name, isExe := strings.CutSuffix(self, ".exe")
+	dir, isKvctl := strings.CutSuffix(name, "kvctl")
+	beside := dir + "kvnode"
+	if isExe {
+		beside += ".exe"
+	}
+	if info, err := os.Stat(beside); isKvctl && err == nil && info.Mode().IsRegular() {
 		return []string{beside}
 	}
 	return []string{self, RunNode}

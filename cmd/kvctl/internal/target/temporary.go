@@ -63,7 +63,7 @@ func (t Temporary) Run(ctx context.Context, ui *cli.Console, do func(localcluste
 	}
 	cfg := localcluster.StartConfig{Name: "check", Dir: filepath.Join(dir, "data"), Nodes: t.Nodes, Plain: t.Plain, Command: nodeCommandLine()}
 	if t.OldFormat {
-		cfg.Command = append([]string{"env", nodeflags.OldFormatVariable + "=1"}, cfg.Command...)
+		cfg.Env = []string{nodeflags.OldFormatVariable + "=1"}
 	}
 	if t.World == "netns" {
 		c, err := r.StartNetns(starting, cfg)
