@@ -212,6 +212,9 @@ func commandLine(path string, arguments any) (string, []string, error) {
 	case nil:
 		return path, nil, nil
 	case string:
+		if _, err := exec.LookPath("sh"); err != nil {
+			return "", nil, fmt.Errorf("arguments in one string need the shell sh; write them as a list instead: %w", err)
+		}
 		return "sh", []string{"-c", `"$0" ` + v, path}, nil
 	case []any:
 		var words []string
