@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/atomicfile"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
@@ -99,7 +100,11 @@ func (n *Node) Inspect(keyspace, key string) (*kvpb.InspectResponse, error) {
 
 // ClusterOf returns the cluster that a data directory names. The directory may be in use.
 func ClusterOf(dir string) (shard.Incarnation, error) {
-	id, err := datadir.ReadIdentity(vfs.Default, dir)
+	var id datadir.Identity
+	err := atomicfile.RetryInUse(func() (err error) { // the node may be replacing the file
+		id, err = datadir.ReadIdentity(vfs.Default, dir)
+		return err
+	})
 	return id.Incarnation(), err
 }
 

@@ -48,7 +48,7 @@ func Write(path string, perm fs.FileMode, fill func(*os.File) error) error {
 		err = tmp.Sync()
 	}
 	if err = errors.Join(err, tmp.Close()); err == nil {
-		err = retryInUse(func() error { return os.Rename(tmp.Name(), path) })
+		err = RetryInUse(func() error { return os.Rename(tmp.Name(), path) })
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(tmp.Name()))
@@ -58,7 +58,7 @@ func Write(path string, perm fs.FileMode, fill func(*os.File) error) error {
 
 // ReadFile is os.ReadFile for a file that another process may be replacing.
 func ReadFile(path string) (data []byte, err error) {
-	err = retryInUse(func() error {
+	err = RetryInUse(func() error {
 		data, err = os.ReadFile(path)
 		return err
 	})

@@ -7,7 +7,8 @@ import (
 	"syscall"
 )
 
-func retryInUse(do func() error) error { return do() }
+// RetryInUse calls do. Only on Windows does a file that is in use need further attempts.
+func RetryInUse(do func() error) error { return do() }
 
 // CopyOwner gives f the user and the group of another file, if the process is permitted to.
 func CopyOwner(f *os.File, from os.FileInfo) {

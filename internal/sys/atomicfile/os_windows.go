@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// retryInUse calls do, and repeats it for two seconds while its file is in use. Windows neither replaces a file
+// RetryInUse calls do, and repeats it for two seconds while its file is in use. Windows neither replaces a file
 // that another process is reading, nor opens one that is being replaced.
-func retryInUse(do func() error) error {
+func RetryInUse(do func() error) error {
 	for wait := time.Millisecond; ; wait *= 2 {
 		err := do()
 		inUse := errors.Is(err, windows.ERROR_SHARING_VIOLATION) || errors.Is(err, windows.ERROR_ACCESS_DENIED)
