@@ -1,12 +1,19 @@
 # Functions that .ci/run and .ci/soak share. A script goes on after a failed step, so that one run
 # shows every failure, and ends with finish.
 set -euo pipefail
+if [ "${BASH_VERSINFO[0]}" -lt 4 ]; then
+	echo "$0 needs bash 4 or later, and this is $BASH_VERSION. On macOS: brew install bash" >&2
+	exit 2
+fi
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 out=$(mktemp -d)
 touch "$out/results"
 job="" # the process group of the steps that run in the background
-trap '[ -z "$job" ] || kill -- "-$job" 2>/dev/null; rm -rf "$out"' EXIT
+cleanups=(stop_background) # the functions that run at the exit
+trap 'for cleanup in "${cleanups[@]}"; do "$cleanup" || true; done; rm -rf "$out"' EXIT
+
+stop_background() { [ -z "$job" ] || kill -- "-$job" 2>/dev/null; }
 
 # Everything is built with -trimpath and without cgo, as a release is. So the tests, the linter and
 # the builds of releases share compiled packages. Only the race detector needs cgo.
@@ -193,6 +200,19 @@ fetch_program() {
 	esac
 }
 
+# apt_install PACKAGE… installs Debian packages if it runs as root.
+apt_install() {
+	if [ "$(id -u)" -eq 0 ] && command -v apt-get >/dev/null; then
+		{ timeout 120 apt-get update; timeout 300 apt-get install -y --no-install-recommends "$@"; } >"$out/apt.log" 2>&1 || tail "$out/apt.log"
+	fi
+}
+
+# require PROGRAM PACKAGE… installs the packages if the program is missing, and fails if it is still missing then.
+require() {
+	command -v "$1" >/dev/null || apt_install "${@:2}"
+	command -v "$1" >/dev/null || { echo "$1 is missing; on Debian: apt-get install ${*:2}"; return 1; }
+}
+
 # install_packages installs the missing packages if it runs as root, and fetches the missing programs.
 # Tests skip themselves without a program that they need, so in CI one that is still missing is a failure.
 install_packages() {
@@ -200,10 +220,8 @@ install_packages() {
 	mkdir -p "$out/bin"
 	export PATH=$PATH:$out/bin
 	missing=$(missing_packages | xargs)
-	if [ -n "$missing$(missing_programs)" ] && [ "$(id -u)" -eq 0 ] && command -v apt-get >/dev/null; then
-		# shellcheck disable=SC2086 # a list of words
-		{ timeout 120 apt-get update; timeout 300 apt-get install -y --no-install-recommends $missing; } >"$out/apt.log" 2>&1 || tail "$out/apt.log"
-	fi
+	# shellcheck disable=SC2086 # a list of words
+	[ -z "$missing$(missing_programs)" ] || apt_install $missing
 	for program in $(missing_programs); do
 		fetch_program "$program" >"$out/fetch.log" 2>&1 || tail "$out/fetch.log"
 	done

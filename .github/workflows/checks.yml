@@ -15,7 +15,7 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  # A push or a pull request has one job, ci. The other events have a job for each part of the soak.
+  # A push or a pull request has one job on Linux, ci. The other events have a job for each part of the soak.
   plan:
     runs-on: ubuntu-24.04
     outputs:
@@ -27,6 +27,25 @@ jobs:
       - id: soak
         if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: echo "parts=$(.ci/soak --list | cut -d' ' -f1 | jq -Rcn '[inputs]')" >>"$GITHUB_OUTPUT"
+
+  first-tier:
+    name: first tier on ${{ matrix.system }}
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [windows-2025, macos-15]
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+      - run: go test -timeout 30m ./...
+      - name: The tour
+        run: go run ./cmd/kvctl demo --tour
 
   checks:
     name: ${{ matrix.part }}

@@ -1,5 +1,7 @@
 //go:build unix
 
+// Not on Windows: the commands of the tests are scripts for sh.
+
 package main
 
 import (

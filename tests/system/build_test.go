@@ -26,9 +26,12 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// kvctl returns the path of the program under test. The first call builds it.
+// kvctl returns the path of the program under test. The first call builds it, unless KV_TEST_KVCTL has its path.
 func kvctl(t testing.TB) string {
 	t.Helper()
+	if path := os.Getenv("KV_TEST_KVCTL"); path != "" {
+		return path
+	}
 	path, err := build()
 	if err != nil {
 		t.Fatal(err)

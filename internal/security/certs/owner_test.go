@@ -1,5 +1,7 @@
 //go:build unix
 
+// Not on Windows: files there have no user and group IDs.
+
 package certs_test
 
 import (

@@ -1,3 +1,5 @@
+// Not on Windows: it has no systemd.
+
 package nodeflags
 
 import (

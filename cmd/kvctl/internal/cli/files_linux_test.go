@@ -1,3 +1,5 @@
+// Not on Windows: the tests need a FIFO and a pseudo-terminal.
+
 package cli
 
 import (

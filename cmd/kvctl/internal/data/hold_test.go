@@ -1,5 +1,7 @@
 //go:build unix
 
+// Not on Windows: the tests need sh and signals; package supervisor has tests for Windows.
+
 package data
 
 import (

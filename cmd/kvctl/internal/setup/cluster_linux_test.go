@@ -1,3 +1,5 @@
+// Not on Windows: the test needs a pseudo-terminal.
+
 package setup
 
 import (

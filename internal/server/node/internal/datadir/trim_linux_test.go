@@ -1,3 +1,5 @@
+// Not on Windows: logs are not preallocated there.
+
 package datadir
 
 import (
