@@ -1,5 +1,22 @@
 # Functions that run dialkv for Windows under Wine, for .ci/soak. All workarounds for Wine are in this file.
 
+# The first tier of these packages runs under Wine. They use real files, sockets or processes.
+windows_packages=(
+	./internal/server/node ./internal/ops/localcluster ./cmd/kvctl ./internal/link/... ./internal/engine
+	./cmd/kvctl/internal/{backups,checks,cli,setup,target,tutorial}
+	./client/{clienttest,internal/transport,sessionhttp}
+	./internal/server/{nodeflags,node/internal/datadir,node/internal/frontends}
+	./internal/{frontend/gateway,security/certs,sys/...,teaching/challenge,teaching/exercise}
+	./jepsen-lite/{lab,nemesis,report} ./store/cp/internal/{raftgroup,raftlog}
+)
+
+# wine_gaps maps the tests that fail because of Wine to the reason.
+no_reset="Wine closes a socket normally where Windows resets it"
+declare -A wine_gaps=(
+	[TestErrorsAreThoseOfPackageNet]=$no_reset
+	[TestWithoutFaultsTheSocketIsBareAndRulesAreRefused]=$no_reset
+)
+
 # start_wine creates a Windows installation in $out, which stop_wine ends with all its processes.
 start_wine() {
 	require wine wine wine64 && require x86_64-w64-mingw32-ld binutils-mingw-w64-x86-64 || return
@@ -66,18 +83,11 @@ windows_kvctl() (
 # windows_scripts PATTERN runs tests of tests/system with kvctl.exe.
 windows_scripts() { KV_TEST_KVCTL=$out/windows/kvctl run_tests ./tests/system -run "$1"; }
 
-# windows_packages prints the packages that have code for Windows, or whose tests use files, sockets or processes.
-windows_packages() {
-	{
-		git grep -lE 'TempDir\(|net\.Listen|127\.0\.0\.1:0|httptest\.NewServer|"os/exec"' -- '*_test.go'
-		git ls-files '*_windows.go'
-	} | grep -vE '^(tests|tools|bench)/' | sed 's,^,./,; s,/[^/]*$,,' | sort -u
-}
-
 # windows_tests ARGS… is run_tests for Windows. It also collects the tests that skip themselves.
 windows_tests() {
-	local status=0
-	GOOS=windows LC_ALL=C.UTF-8 run_tests -exec 'env -u GOGC wine' -overlay "$out/overlay.json" "$@" || status=$?
+	local status=0 gaps
+	gaps=$(IFS='|' && echo "${!wine_gaps[*]}")
+	GOOS=windows LC_ALL=C.UTF-8 run_tests -exec 'env -u GOGC wine' -overlay "$out/overlay.json" -skip "^($gaps)\$" "$@" || status=$?
 	awk '
 		/^=== (RUN|CONT|NAME)/ { test = $3; next }
 		/^ +[a-z0-9_]+\.go:[0-9]+: / { sub(/^ +[^ ]+ /, ""); said[test] = $0 }
@@ -89,12 +99,15 @@ windows_tests() {
 # list_skipped prints the tests of the root module that do not run on Windows, each with its reason. A file that is
 # not built for Windows gives its reason in a comment that begins with "Not on Windows:".
 list_skipped() {
-	local file reason template='{{range .TestGoFiles}}{{$.Dir}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$.Dir}}/{{.}} {{end}}'
+	local file reason test template='{{range .TestGoFiles}}{{$.Dir}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$.Dir}}/{{.}} {{end}}'
 	for file in $(comm -23 <(go list -f "$template" ./... | xargs -n1 | sort) <(GOOS=windows go list -f "$template" ./... | xargs -n1 | sort)); do
 		reason=$(sed -n 's,^// Not on Windows: ,,p' "$file")
 		sed -nE 's/^func (Test\w+)\(t .*/\1/p' "$file" | while read -r test; do
 			echo "$test: ${reason:-${file#"$PWD"/} is not built for Windows}"
 		done
+	done >>"$out/skipped"
+	for test in "${!wine_gaps[@]}"; do
+		echo "$test: ${wine_gaps[$test]}"
 	done >>"$out/skipped"
 	sort -u "$out/skipped"
 }
