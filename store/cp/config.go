@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
@@ -76,7 +77,7 @@ type Peers interface {
 	Call(ctx context.Context, to string, payload []byte) ([]byte, error)
 }
 
-// Compaction configures how much of the log and of the history is kept.
+// Compaction configures how much of the log, of the history and of the write sessions is kept.
 type Compaction struct {
 	// Threshold is the number of new log entries after which Raft takes a snapshot. Default 8192.
 	Threshold uint64
@@ -96,6 +97,9 @@ type Compaction struct {
 	// History is the size in bytes that the history of changes, which serves watches, may reach.
 	// Then the leader deletes the oldest quarter. Nodes may have different values. Default 64 MiB.
 	History uint64
+	// Sessions is the number of write sessions at which the leader closes the longest idle ones to make room.
+	// Nodes may have different values. The default and the maximum is 65,536.
+	Sessions uint64
 }
 
 // Timing configures Raft's time-outs, for nodes that are close to each other. The defaults of
@@ -169,6 +173,7 @@ func (c Config) withDefaults() Config {
 	k.Threshold = cmp.Or(k.Threshold, 8192)
 	k.Bytes = cmp.Or(k.Bytes, 64<<20)
 	k.History = cmp.Or(k.History, 64<<20)
+	k.Sessions = min(cmp.Or(k.Sessions, kvstate.MaxSessions), kvstate.MaxSessions)
 	k.Trailing = cmp.Or(k.Trailing, k.Threshold+2048)
 	k.Interval = cmp.Or(k.Interval, 2*time.Minute)
 	if c.Clock == nil {

@@ -2,13 +2,10 @@ package cp
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/wake"
@@ -16,9 +13,8 @@ import (
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 )
 
-// janitor does the regular work of the group's leader, by proposing commands: it ends leases and idle
-// sessions, cuts the history of changes, aborts restores that were given up, and keeps the lease clock
-// going.
+// janitor does the regular work of the group's leader, by proposing commands: it ends leases, cuts the
+// history of changes, aborts restores that were given up, and keeps the lease clock going.
 type janitor struct {
 	group    *raftgroup.Group
 	machine  *kvstate.Machine
@@ -35,7 +31,6 @@ type janitor struct {
 const (
 	choreTick    = time.Second      // between checks of a growing history, and between attempts to end a lease
 	expireBatch  = 256              // leases or sessions that are ended together
-	sessionSweep = 10 * time.Minute // between two searches for idle sessions
 	maxLeaseTick = time.Minute      // at most between two entries of a leader whose group has leases
 	recordPause  = time.Second / 20 // between two records of the same lease
 )
@@ -210,37 +205,4 @@ func (j *janitor) tickLeaseClock(ctx context.Context) {
 // tick proposes an entry that only carries the time, and reports whether it was applied.
 func (j *janitor) tick(ctx context.Context) bool {
 	return j.propose(ctx, &logpb.Command{Op: logpb.Command_OP_OPEN_TERM})
-}
-
-// closeIdleSessions closes the sessions that were idle for too long, until ctx ends. A client that uses
-// such a session at the same moment gets SessionExpired, as after an eviction.
-func (j *janitor) closeIdleSessions(ctx context.Context) {
-	for sleep.For(ctx, sessionSweep) == nil {
-		// Leader-proposed time advances only with entries.
-		if v := j.machine.Current(); v == nil || v.Sessions == 0 || !j.tick(ctx) {
-			continue
-		}
-		idle, err := j.idleSessions()
-		if errors.Is(err, engine.ErrCorrupt) {
-			j.group.Fail(err)
-		}
-		for ids := range slices.Chunk(idle, expireBatch) {
-			var last <-chan outcome
-			for _, id := range ids {
-				last = j.proposer.enqueue(&logpb.Command{Op: logpb.Command_OP_CLOSE_SESSION, Session: id})
-			}
-			if last == nil || !succeeds(ctx, last) {
-				break // the next sweep finds the others
-			}
-		}
-	}
-}
-
-func (j *janitor) idleSessions() ([]uint64, error) {
-	v, err := j.machine.Latest()
-	if err != nil {
-		return nil, err
-	}
-	defer v.Close()
-	return v.IdleSessions()
 }

@@ -45,6 +45,9 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 	if err := r.machine.SearchDeletions(ctx, command.Txn.GetIf()); err != nil {
 		return result, err
 	}
+	if c.Op == store.OpenSession {
+		defer r.sessions.reserve(ctx)()
+	}
 	p := newPending(ctx, command)
 	if len(c.Deps) > 0 {
 		if err := r.reserve(ctx, p, token.Deps{}); err != nil {
@@ -132,11 +135,6 @@ func (r *Replica) admit(ctx context.Context, c store.Command) error {
 	}
 	if v := r.machine.Current(); v != nil {
 		if err := after.check(v); err != nil {
-			return err
-		}
-	}
-	if c.Op == store.OpenSession {
-		if err := r.machine.AdmitSession(c.Owner); err != nil {
 			return err
 		}
 	}

@@ -59,7 +59,7 @@ var statedLimits = map[string][]struct{ text, dir, names string }{
 		{"| key TTL | #, and at least # |", "store", "MaxKeyTTL MinKeyTTL"},
 		{"| lease TTL | #, and at least # |", "store", "MaxTTL MinTTL"},
 		{"keys with a TTL | #, with # keys each |", cpStateDir, "maxLeases maxLeaseKeys"},
-		{"| write sessions per cp group | # |", cpStateDir, "maxSessions"},
+		{"| write sessions per cp group | #;", cpStateDir, "MaxSessions"},
 		{"| #; with the policy `siblings` also # together", apStateDir, "maxSiblings maxSiblingBytes"},
 		{"| #, of # each; with their values # together |", "store", "MaxFields MaxField MaxValue"},
 		{"| session token | #;", tokenDir, "MaxBytes"},

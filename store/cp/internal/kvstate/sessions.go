@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -18,8 +16,10 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
+// MaxSessions is the number of write sessions that a group can hold.
+const MaxSessions = 64 << 10
+
 const (
-	maxSessions  = 64 << 10       // in one group
 	maxKept      = 1024           // answers that the group keeps for a session
 	maxKeptValue = 4 << 10        // bytes of values in a kept answer
 	maxKeptSteps = 16 << 10       // steps in the answers of a session, beyond which no long one is kept
@@ -95,19 +95,20 @@ func (t *tx) commitSessions(b *engine.Batch) {
 }
 
 // openSession adds a session, whose ID is its revision. If there are too many, it evicts the one
-// that was idle longest, but only after sessionIdle.
+// that was idle longest, but only after sessionIdle. All releases must agree on that, so it is the
+// leader who makes room earlier: see SessionsToEvict.
 func (t *tx) openSession(owner string) *logpb.Answer {
-	if len(t.s.sessions) >= maxSessions {
+	if len(t.s.sessions) >= MaxSessions {
 		oldest := t.longestIdle()
 		if t.s.meta.LeaderMs-oldest.LastMs < sessionIdle {
-			return &logpb.Answer{Code: string(store.Overloaded), Msg: fmt.Sprintf("the group has %d sessions, none idle for an hour", maxSessions)}
+			return &logpb.Answer{Code: string(store.Overloaded), Msg: fmt.Sprintf("the group has %d sessions, none idle for an hour", MaxSessions)}
 		}
 		t.evict(oldest)
 	}
 	id := t.nextRevision()
 	t.s.sessions[id] = &session{Session: &logpb.Session{Id: id, LastMs: t.s.meta.LeaderMs, Owner: owner}, answers: make(map[uint64]*logpb.Answer)}
 	t.sessions[id] = true
-	t.s.owners.add(id, owner)
+	t.s.owners.Store(id, owner)
 	t.s.meta.Sessions = uint64(len(t.s.sessions))
 	return &logpb.Answer{Revision: id}
 }
@@ -126,18 +127,23 @@ func (t *tx) evict(s *session) {
 		t.answers[rowOf(s.Id, number)] = true
 	}
 	delete(t.s.sessions, s.Id)
-	t.s.owners.remove(s.Id, s.Owner)
+	t.s.owners.Delete(s.Id)
 	t.sessions[s.Id] = true
 }
 
 func (t *tx) longestIdle() *session {
 	var oldest *session
 	for _, s := range t.s.sessions {
-		if oldest == nil || s.LastMs < oldest.LastMs || s.LastMs == oldest.LastMs && s.Id < oldest.Id {
+		if oldest == nil || compareIdle(s.Session, oldest.Session) < 0 {
 			oldest = s
 		}
 	}
 	return oldest
+}
+
+// compareIdle orders sessions, the longest idle first.
+func compareIdle(a, b *logpb.Session) int {
+	return cmp.Or(cmp.Compare(a.LastMs, b.LastMs), cmp.Compare(a.Id, b.Id))
 }
 
 // sessionOf returns the session that must keep the answer to a command, or nil if the command has
@@ -255,7 +261,7 @@ func (t *tx) forget(s *session, lowest uint64) {
 // loadSessions reads the sessions of the current generation.
 func (s *state) loadSessions(view *engine.View) error {
 	s.sessions = make(map[uint64]*session)
-	s.owners.clear()
+	s.owners.Clear()
 	var failed error
 	for _, b := range view.Scan(s.key(keySession, nil), s.key(keySession+1, nil), &failed) {
 		row := &session{Session: new(logpb.Session), answers: make(map[uint64]*logpb.Answer)}
@@ -263,7 +269,7 @@ func (s *state) loadSessions(view *engine.View) error {
 			return err
 		}
 		s.sessions[row.Id] = row
-		s.owners.add(row.Id, row.Owner)
+		s.owners.Store(row.Id, row.Owner)
 	}
 	prefix := len(s.key(keyAnswer, nil))
 	for key, b := range view.Scan(s.key(keyAnswer, nil), s.key(keyAnswer+1, nil), &failed) {
@@ -285,7 +291,7 @@ const (
 	// A client of an earlier release keeps an idle session, and its next write fails if the session has
 	// ended. So sessionLife takes the place of sessionIdle while a group has at most fewSessions.
 	sessionLife = 7 * 24 * sessionIdle
-	fewSessions = maxSessions / 16
+	fewSessions = MaxSessions / 16
 )
 
 // IdleSessions returns the sessions that were idle for so long that the leader should close them.
@@ -294,11 +300,8 @@ func (v *View) IdleSessions() (ids []uint64, err error) {
 	if v.Sessions <= fewSessions {
 		limit = sessionLife
 	}
-	for _, row := range v.Scan(v.key(keySession, ""), v.key(keySession+1, ""), &err) {
-		s := new(logpb.Session)
-		if err := decodeRow("session", row, s); err != nil {
-			return nil, err
-		}
+	all, err := v.sessionRows()
+	for _, s := range all {
 		if v.LeaderMS-s.LastMs >= limit {
 			ids = append(ids, s.Id)
 		}
@@ -306,63 +309,45 @@ func (v *View) IdleSessions() (ids []uint64, err error) {
 	return ids, err
 }
 
-// sessionOwners has the owners of the write sessions, for readers beside the state machine.
-type sessionOwners struct {
-	byID sync.Map
-
-	mu     sync.Mutex
-	counts map[string]int // by owner
-	total  int
-}
-
-func (o *sessionOwners) add(id uint64, owner string) {
-	o.byID.Store(id, owner)
-	o.count(owner, 1)
-}
-
-func (o *sessionOwners) remove(id uint64, owner string) {
-	o.byID.Delete(id)
-	o.count(owner, -1)
-}
-
-func (o *sessionOwners) count(owner string, change int) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.counts == nil {
-		o.counts = make(map[string]int)
+// SessionsToEvict returns up to n sessions that should make room for new ones, the longest idle first. If one owner has
+// more than half of all sessions, they are only that owner's, so that its clients cannot displace those of everybody else.
+func (v *View) SessionsToEvict(n int) (ids []uint64, err error) {
+	all, err := v.sessionRows()
+	counts := make(map[string]int)
+	for _, s := range all {
+		counts[s.Owner]++
 	}
-	o.total += change
-	if o.counts[owner] += change; o.counts[owner] == 0 {
-		delete(o.counts, owner)
-	}
-}
-
-func (o *sessionOwners) clear() {
-	o.byID.Clear()
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.counts, o.total = nil, 0
-}
-
-// AdmitSession returns Overloaded if the owner has as many sessions as the group has left. So one owner gets
-// at most half of them, and there are always some for the next.
-func (m *Machine) AdmitSession(owner string) error {
-	o := &m.state.owners
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if own := o.counts[owner]; owner != "" && own > 0 && own >= maxSessions-o.total {
-		return &store.Error{
-			Code: store.Overloaded, RetryAfter: time.Second,
-			Msg: fmt.Sprintf("%s has %d write sessions in the group, and the other %d are kept for other users", owner, own, maxSessions-o.total),
-			Try: "fewer clients, and close each after use; these sessions end after an hour without writes",
+	for owner, count := range counts {
+		if count > len(all)/2 {
+			all = slices.DeleteFunc(all, func(s *logpb.Session) bool { return s.Owner != owner })
+			break
 		}
 	}
-	return nil
+	slices.SortFunc(all, compareIdle)
+	for _, s := range all[:min(n, len(all))] {
+		ids = append(ids, s.Id)
+	}
+	return ids, err
+}
+
+// sessionRows returns all sessions, or none and an error.
+func (v *View) sessionRows() (all []*logpb.Session, err error) {
+	for _, row := range v.Scan(v.key(keySession, ""), v.key(keySession+1, ""), &err) {
+		s := new(logpb.Session)
+		if err := decodeRow("session", row, s); err != nil {
+			return nil, err
+		}
+		all = append(all, s)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return all, nil
 }
 
 // SessionOwner returns to whom a session belongs, and whether the state has it.
 func (m *Machine) SessionOwner(id uint64) (owner string, ok bool) {
-	value, ok := m.state.owners.byID.Load(id)
+	value, ok := m.state.owners.Load(id)
 	owner, _ = value.(string)
 	return owner, ok
 }
