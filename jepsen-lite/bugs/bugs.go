@@ -214,6 +214,7 @@ func (p Plan) Cluster(seed int64) localcluster.MemoryConfig {
 	c := localcluster.MemoryConfig{Nodes: p.Nodes, Seed: uint64(seed), Latency: latency, Jitter: latency / 2, Certs: p.Users}
 	if p.Short {
 		c.Storage = ShortLogs()
+		c.Storage.Compaction.Sessions = p.Options(Pace{}, seed).SessionLimit()
 	}
 	if p.Liveness != "" { // slower elections would exceed the grace period
 		c.Timing = node.Classroom

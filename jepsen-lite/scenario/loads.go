@@ -90,12 +90,23 @@ func (o Options) ShortHistory() uint64 {
 	return least
 }
 
+// SessionLimit returns a limit for the write sessions of a cp group that the workload exactly-once reaches, or 0 for the
+// default. A liveness phase gets the default, because the first write of an evicted client fails.
+func (o Options) SessionLimit() uint64 {
+	const besideClients = 32 // for the sessions of nodes and of the harness
+	if o.Liveness || o.Beside != "" || o.Load.Workload != "exactly-once" {
+		return 0
+	}
+	return uint64(o.Load.WithDefaults().Clients) + besideClients
+}
+
 // runLoads runs the workloads at the same time, until their duration has passed and until is closed.
 func (r *run) runLoads(ctx context.Context, until <-chan struct{}) (total workload.Stats, err error) {
 	stats, errs := make([]workload.Stats, len(r.configs)), make([]error, len(r.configs))
 	var running sync.WaitGroup
 	for i, cfg := range r.configs {
 		cfg.Keyspaces, cfg.Until = r.keyspacesOf(i, r.keyspaces), until
+		cfg.SessionLimit = r.SessionLimit()
 		cfg.Lossy = r.losesUnsynced() || r.wipes() || slices.Contains(r.Faults, nemesis.GroupLost)
 		cfg.Restores, cfg.Recovers, cfg.OldVersion = r.restores(), r.recovers(), r.StartsAtFirstVersion()
 		r.progress("%s for %v: %d clients, %v operations per second", cfg.Workload, cfg.Duration, cfg.Clients, cfg.Rate)

@@ -1,9 +1,12 @@
 package sim_test
 
 import (
+	"bytes"
 	"context"
 	"flag"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -16,6 +19,7 @@ import (
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/jepsen-lite/bugs"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 	"github.com/dialkv/dialkv/jepsen-lite/scenario"
 	"github.com/dialkv/dialkv/jepsen-lite/workload"
@@ -218,6 +222,29 @@ func TestReadsFailOnQuietNodes(t *testing.T) {
 	o := scenario.Options{Load: workload.Config{Workload: "register", Duration: 30 * time.Second, Rate: 150, Seed: *seed}, Faults: []string{nemesis.DiskRead}}
 	if outcome := judge(t, record(t, o, short)); outcome.Verdict != check.Pass {
 		t.Errorf("verdict %s", outcome.Verdict)
+	}
+}
+
+// TestSessionTableIsFull evicts write sessions whose requests are then repeated.
+func TestSessionTableIsFull(t *testing.T) {
+	linktest.Long(t)
+	plan := bugs.Plan{Workload: "exactly-once", Short: true, Faults: []string{nemesis.Partition, nemesis.Kill}}
+	o := plan.Options(bugs.Pace{Length: 40 * time.Second, Rate: 200}, *seed)
+	o.Dir = t.TempDir()
+	if outcome := judge(t, record(t, o, plan.Cluster(*seed))); outcome.Verdict != check.Pass {
+		t.Errorf("verdict %s", outcome.Verdict)
+	}
+	text, err := os.ReadFile(filepath.Join(o.Dir, "history.jsonl"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	h, err := history.Read(bytes.NewReader(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	evicted := func(op history.Op) bool { return op.Code == store.SessionExpired && op.Request == "" }
+	if !slices.ContainsFunc(h.Ops, evicted) {
+		t.Error("no Go client has lost its session")
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -27,6 +28,8 @@ type repeater struct {
 	prefix string // of all its keys, which are in one group
 	node   string // last known leader of the group; "" if unknown
 
+	sessionLimit uint64 // see Config
+
 	session uint64
 	number  uint64
 	sent    []pastRequest
@@ -42,6 +45,7 @@ type pastRequest struct {
 const (
 	chanceRepeat         = 50
 	chanceUnknownSession = 4
+	chanceFillTable      = 2
 	chanceMove           = 20
 	openRequests         = 24
 )
@@ -50,6 +54,9 @@ func (r *repeater) operate(ctx context.Context) error {
 	if r.session == 0 {
 		r.openSession(ctx)
 		return nil
+	}
+	if r.sessionLimit > 0 && r.node != "" && r.rng.IntN(100) < chanceFillTable {
+		r.fillTable(ctx)
 	}
 	var s pastRequest
 	switch n := r.rng.IntN(100); {
@@ -91,6 +98,25 @@ func (r *repeater) openSession(ctx context.Context) {
 	r.followKeyspace(ctx, space.Name, answer(result.Proof, err))
 }
 
+// fillTable opens so many sessions at the last known leader that it evicts those of the clients, and abandons them.
+func (r *repeater) fillTable(ctx context.Context) {
+	kv, err := r.direct.KV(r.node)
+	if err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
+	group := r.groupOf(r.script.next().space, r.prefix)
+	var opening sync.WaitGroup
+	for range r.sessionLimit {
+		opening.Go(func() {
+			// After an error the table is less full.
+			_, _ = kv.Write(ctx, &kvpb.WriteRequest{KeyspaceId: group.Keyspace, Shard: group.Shard, Op: kvpb.Op_OP_OPEN_SESSION})
+		})
+	}
+	opening.Wait()
+}
+
 func (r *repeater) send(ctx context.Context, s pastRequest) {
 	call := s.call()
 	call.Request = fmt.Sprintf("%d-%d", s.request.Session, s.request.Number)
@@ -105,7 +131,7 @@ func (r *repeater) send(ctx context.Context, s pastRequest) {
 	a, _ := s.wrote(result, err)
 	r.complete(id, a)
 	r.followKeyspace(ctx, s.space.Name, a)
-	if (r.recovers || r.migrates) && a.Code == store.SessionExpired && s.request.Session == r.session {
+	if (r.recovers || r.migrates || r.sessionLimit > 0) && a.Code == store.SessionExpired && s.request.Session == r.session {
 		r.session = 0 // its requests are still repeated
 	}
 }

@@ -207,7 +207,7 @@ func (c Config) assignTasks(processes []*process, over <-chan struct{}) {
 			p.endpoints = append(slices.Clone(p.target.Nodes()), "")
 			p.standalone = c.watchTask(p, &c.Keyspaces[i%len(c.Keyspaces)], c.keyNames(i).prefix, over)
 		case c.Workload == "exactly-once" && ok:
-			p.onTick = (&repeater{process: p, direct: direct, prefix: c.keyNames(i).prefix}).operate
+			p.onTick = (&repeater{process: p, direct: direct, prefix: c.keyNames(i).prefix, sessionLimit: c.SessionLimit}).operate
 		}
 	}
 }

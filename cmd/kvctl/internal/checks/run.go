@@ -46,6 +46,8 @@ type world struct {
 	// the default.
 	history uint64
 	logRoom uint64 // bytes by which the short log of an ap group is longer
+	// sessions is the number of write sessions at which a cp group with short logs evicts some. 0 keeps the default.
+	sessions uint64
 }
 
 // runFlags holds the flags of check run.
@@ -195,7 +197,7 @@ func (r *runFlags) derive() {
 	for _, name := range []string{o.Load.Workload, o.Beside} { // some workloads have a checker of their name
 		r.shown.named = append(r.shown.named, strings.TrimPrefix(name, "ap-"))
 	}
-	w.history, w.logRoom = o.ShortHistory(), o.LogRoom()
+	w.history, w.logRoom, w.sessions = o.ShortHistory(), o.LogRoom(), o.SessionLimit()
 }
 
 // checkRun records a run, closes its cluster, and judges the recording. An interrupt ends the
@@ -290,7 +292,7 @@ func (w world) memory() localcluster.MemoryConfig {
 	cfg.Zone = func(node string) string { return node } // for the event leader-zone; replicas are placed as without zones
 	if w.short {
 		cfg.Storage = bugs.ShortLogs()
-		cfg.Storage.Compaction.History = w.history
+		cfg.Storage.Compaction.History, cfg.Storage.Compaction.Sessions = w.history, w.sessions
 		cfg.Storage.CausalLog += w.logRoom
 	}
 	switch {
