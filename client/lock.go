@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
@@ -399,7 +400,7 @@ func (s *queuePlace) checkHeld() error {
 		return nil
 	}
 	return &store.Error{
-		Code: store.Unavailable, Keyspace: s.k.name, Msg: fmt.Sprintf("the place in the queue, %s, was lost: its lease was not renewed in time, or somebody deleted it", s.fence.Key),
+		Code: store.Unavailable, Keyspace: s.k.name, Msg: fmt.Sprintf("the place in the queue, %s, was lost: its lease was not renewed in time, or somebody deleted it", format.Quote(s.fence.Key)),
 		Try: "again, with a longer TTL",
 	}
 }

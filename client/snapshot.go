@@ -18,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
@@ -318,9 +319,9 @@ func checkSnapshot(file Snapshot, ks shard.Keyspace, cluster string, anywhere bo
 	case anywhere:
 		return nil
 	case file.Cluster != cluster:
-		return invalid(fmt.Sprintf("the snapshot was saved from cluster %.8s, this is %.8s", file.Cluster, cluster), try)
+		return invalid(fmt.Sprintf("the snapshot was saved from cluster %s, this is %.8s", format.ID(file.Cluster), cluster), try)
 	case file.Keyspace != ks.Name:
-		return invalid(fmt.Sprintf("the snapshot was saved from keyspace %s, not %s", file.Keyspace, ks.Name), try)
+		return invalid(fmt.Sprintf("the snapshot was saved from keyspace %s, not %s", format.Quote(file.Keyspace), ks.Name), try)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/dialkv/dialkv/client/internal/route"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -225,7 +226,7 @@ const fencedWrite = "fenced write"
 func (f Fence) superseded(keyspace string, r store.Result) error {
 	return &store.Error{
 		Code: store.Conflict, Op: fencedWrite, Keyspace: keyspace, Group: r.Proof.Group, Node: r.Proof.Node,
-		Msg: fmt.Sprintf("fencing token %d is stale: %s no longer exists, and another client may hold the lock", f.Revision, f.Key),
+		Msg: fmt.Sprintf("fencing token %d is stale: %s no longer exists, and another client may hold the lock", f.Revision, format.Quote(f.Key)),
 		Try: "stop, and acquire it again",
 	}
 }

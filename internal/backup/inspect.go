@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -130,7 +131,7 @@ func (f *File) add(h *logpb.SnapshotHeader) error {
 	}
 	switch {
 	case h.Cluster != f.Cluster || h.Name != f.Keyspace:
-		return fmt.Errorf("%w: it belongs to keyspace %q of cluster %.8s, but the file belongs to %q of %.8s", ErrDamaged, h.Name, h.Cluster, f.Keyspace, f.Cluster)
+		return fmt.Errorf("%w: it belongs to keyspace %q of cluster %s, but the file belongs to %q of %s", ErrDamaged, h.Name, format.ID(h.Cluster), f.Keyspace, format.ID(f.Cluster))
 	case int(h.Shard) != len(f.Groups):
 		return fmt.Errorf("%w: it holds group %d", ErrDamaged, h.Shard)
 	}

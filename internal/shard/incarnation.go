@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/dialkv/dialkv/internal/text/format"
 )
 
 // FirstEpoch is the epoch of a cluster whose ID is random, and of clusters of earlier releases.
@@ -32,7 +34,7 @@ func ParseIncarnation(s string) (_ Incarnation, ok bool) {
 // Versus says how i differs from the expected incarnation, as in "the node belongs to ...".
 func (i Incarnation) Versus(expected Incarnation) string {
 	if i.Cluster == expected.Cluster {
-		return fmt.Sprintf("epoch %d of cluster %.8s, not epoch %d", i.Epoch, i.Cluster, expected.Epoch)
+		return fmt.Sprintf("epoch %d of cluster %s, not epoch %d", i.Epoch, format.ID(i.Cluster), expected.Epoch)
 	}
-	return fmt.Sprintf("cluster %.8s, not %.8s", i.Cluster, expected.Cluster)
+	return fmt.Sprintf("cluster %s, not %s", format.ID(i.Cluster), format.ID(expected.Cluster))
 }

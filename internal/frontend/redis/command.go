@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
@@ -224,7 +226,15 @@ func unknownCommand(args [][]byte) error {
 	return refusal(text.String())
 }
 
-func clip(arg []byte) string { return string(arg[:min(len(arg), 128)]) }
+// clip returns the beginning of an argument for an error. Unlike Redis, it escapes control characters.
+func clip(arg []byte) string {
+	text := string(arg[:min(len(arg), 128)])
+	if !strings.ContainsFunc(text, unicode.IsControl) {
+		return text
+	}
+	quoted := strconv.Quote(text)
+	return quoted[1 : len(quoted)-1]
+}
 
 // onlyCP returns an error in an ap keyspace, whose replicas cannot do it as one step.
 func (t *target) onlyCP(ctx context.Context, what, try string) error {

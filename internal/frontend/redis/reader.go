@@ -182,7 +182,7 @@ func (r *reader) bulkLength() (int, error) {
 		return 0, err
 	}
 	if len(line) == 0 || line[0] != '$' {
-		return 0, protocolError(fmt.Sprintf("expected '$', got '%c'", append(line, ' ')[0]))
+		return 0, protocolError(fmt.Sprintf("expected '$', got '%s'", clip(append(line, ' ')[:1])))
 	}
 	length, err := strconv.Atoi(string(line[1:]))
 	switch {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/web"
 )
@@ -49,7 +50,7 @@ type lessonRequest struct {
 
 func (p *Page) openLesson(r *http.Request, in lessonRequest) (any, error) {
 	if p.cfg.Lessons == nil {
-		return nil, &store.Error{Code: store.Unsupported, Msg: "this web UI has no lessons", Try: "kvctl demo, or kvctl lab run " + in.Name}
+		return nil, &store.Error{Code: store.Unsupported, Msg: "this web UI has no lessons", Try: "kvctl demo, or kvctl lab run " + format.Quote(in.Name)}
 	}
 	return struct{}{}, p.cfg.Lessons.Open(r.Context(), in.Name, in.Anew)
 }

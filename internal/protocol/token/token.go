@@ -25,6 +25,7 @@ import (
 	"sort"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -239,8 +240,8 @@ func check(what, cluster string, epoch uint64, wantCluster string, wantEpoch uin
 	}
 	return &store.Error{
 		Code: store.TokenMismatch,
-		Msg: fmt.Sprintf("the %s belongs to cluster %.8s epoch %d, but this is cluster %.8s epoch %d",
-			what, cluster, epoch, wantCluster, wantEpoch),
+		Msg: fmt.Sprintf("the %s belongs to cluster %s epoch %d, but this is cluster %s epoch %d",
+			what, format.ID(cluster), epoch, format.ID(wantCluster), wantEpoch),
 		Try: try,
 	}
 }

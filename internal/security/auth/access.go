@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/internal/scan"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -139,13 +140,13 @@ func (t Target) String() string {
 	case t.Keyspace == 0:
 		return "the cluster"
 	case t.Key != "":
-		return fmt.Sprintf("%s/%.80s", t.Name, t.Key)
+		return format.Quote(t.Name + "/" + t.Key)
 	case t.Range.From != "":
 		return fmt.Sprintf("the keys of %s from %.80q on", t.Name, t.Range.From)
 	case t.AnyKey:
-		return t.Name
+		return format.Quote(t.Name)
 	}
-	return "all keys of " + t.Name
+	return "all keys of " + format.Quote(t.Name)
 }
 
 // covers reports whether a grant applies to the whole target, whether its keys exist or not.

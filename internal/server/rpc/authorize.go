@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
@@ -59,7 +60,7 @@ func (c Config) authorize(ctx context.Context, user string, need auth.Rights, of
 		return unauthenticated("the cluster requires authentication, and the client sent no credentials", hint.NeedsCredentials.Try())
 	default:
 		if _, known = t.User(user); !known {
-			return unauthenticated("the cluster has no user "+user, "kvctl user add "+user+", run by an administrator")
+			return unauthenticated("the cluster has no user "+format.Quote(user), "kvctl user add "+format.Quote(user)+", run by an administrator")
 		}
 	}
 	if missing := t.Missing(user, need, of); missing != 0 {
@@ -87,7 +88,7 @@ func grantable(of auth.Target) string {
 	if of.Keyspace == 0 {
 		return "'" + auth.Everything + "'"
 	}
-	return of.Name
+	return format.Quote(of.Name)
 }
 
 // authorizeRead checks the key or the whole range of a query.

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -53,7 +54,7 @@ func (s *kv) find(ctx context.Context, r request, key string) (p place, err erro
 	}
 	if asked := r.GetCluster(); asked != "" && asked != p.topology.Cluster {
 		// Clients of earlier releases name their cluster only here.
-		return p, &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("this node belongs to cluster %.8s, not %.8s", p.topology.Cluster, asked)}
+		return p, &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("this node belongs to cluster %.8s, not %s", p.topology.Cluster, format.ID(asked))}
 	}
 	if err := s.cfg.authorize(ctx, r.GetUser(), 0, auth.Target{}); err != nil {
 		return p, err // before it learns what there is

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -75,6 +76,22 @@ func Shorten[Text string | []byte](text Text, limit int) string {
 	}
 	return strings.ToValidUTF8(string(text), "?")
 }
+
+// Quote returns a user's text for a message. A long text is shortened. It is quoted if it is empty, or has a space, a
+// quote or a character that is not printable.
+func Quote(text string) string {
+	const longest = 100
+	if len(text) > longest {
+		text = Shorten(text, longest)
+	}
+	if quoted := strconv.Quote(text); len(quoted) > len(text)+2 || text == "" || strings.Contains(text, " ") {
+		return quoted
+	}
+	return text
+}
+
+// ID returns the first eight characters of an ID that a user may have sent, as Quote does.
+func ID(id string) string { return Quote(fmt.Sprintf("%.8s", id)) }
 
 // Table writes rows in aligned columns; the first row is the header.
 func Table(out io.Writer, rows [][]string) {

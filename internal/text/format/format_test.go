@@ -28,3 +28,14 @@ func TestTableAlignsColumnsWithoutTrailingSpace(t *testing.T) {
 		t.Errorf("%q", out.String())
 	}
 }
+
+func TestQuoteChangesOnlyUnusualText(t *testing.T) {
+	for text, want := range map[string]string{
+		"orders/größe": "orders/größe", "": `""`, "a b": `"a b"`, `a"b`: `"a\"b"`, "a\x1b[2J\nb": `"a\x1b[2J\nb"`,
+		"\xff": `"\xff"`, "a\u202eb": `"a\u202eb"`, strings.Repeat("k", 101): strings.Repeat("k", 100) + "…",
+	} {
+		if got := Quote(text); got != want {
+			t.Errorf("Quote(%q) = %s, want %s", text, got, want)
+		}
+	}
+}

@@ -84,6 +84,7 @@ func TestConnectionCommands(t *testing.T) {
 	r := c.connect(t, 0)
 	r.check([][2]string{
 		{"PING", "+PONG"}, {"PING a", "a"}, {"PING a b", "-ERR wrong number of arguments for 'ping' command"}, {"ECHO 'a b'", "a b"},
+		{"NOPE \x1b[2J", `-ERR unknown command 'NOPE', with args beginning with: '\x1b[2J' `},
 		{"NOPE a b", "-ERR unknown command 'NOPE', with args beginning with: 'a' 'b' "}, {"GET", "-ERR wrong number of arguments for 'get' command"},
 		{"AUTH secret", "-ERR AUTH <password> called without any password…"}, {"AUTH default secret", "+OK"}, {"AUTH alice secret", "-WRONGPASS…"},
 		{"AUTH default@carts:eventual secret", "+OK"}, {"SET a 1", "+OK"}, {"SELECT orders", "+OK"}, {"GET a", "nil"},

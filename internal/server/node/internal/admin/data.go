@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
@@ -163,12 +164,12 @@ func (a *Server) fits(h *logpb.SnapshotHeader, id store.GroupID, anywhere bool) 
 		return err
 	case h.Cluster != a.cfg.Cluster:
 		return &store.Error{
-			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot was saved from cluster %.8s, this is %.8s", h.Cluster, a.cfg.Cluster),
+			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot was saved from cluster %s, this is %.8s", format.ID(h.Cluster), a.cfg.Cluster),
 			Try: hint.ForeignSnapshot.Try(),
 		}
 	case h.Name != k.Name:
 		return &store.Error{
-			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot was saved from keyspace %s, not %s", h.Name, k.Name),
+			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot was saved from keyspace %s, not %s", format.Quote(h.Name), k.Name),
 			Try: hint.ForeignSnapshot.Try(),
 		}
 	}

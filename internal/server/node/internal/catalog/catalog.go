@@ -24,6 +24,7 @@ import (
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
@@ -328,6 +329,9 @@ func (c *Catalog) Keyspace(ctx context.Context, id uint64, name string) (shard.K
 	}
 	if name == "" {
 		return shard.Keyspace{}, cannotAsk(fmt.Sprintf("with id %d", id), nil)
+	}
+	if quoted := format.Quote(name); quoted != name { // no keyspace can have this name, so nobody is asked
+		return shard.Keyspace{}, &store.Error{Code: store.NoSuchKeyspace, Keyspace: name, Msg: "there is no keyspace " + quoted, Try: hint.CreateKeyspace.Try("NAME")}
 	}
 	b, _, err := c.remote.Get(ctx, keyspacePrefix+name)
 	switch {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -153,7 +154,7 @@ func (c *Catalog) Grant(ctx context.Context, role, keyspace, prefix string, righ
 	case keyspace != auth.Everything && rights&auth.Faults != 0:
 		return &store.Error{Code: store.Invalid, Msg: "faults concern the whole cluster", Try: "kvctl role grant " + role + " '*' faults"}
 	case prefix != "" && rights&auth.Admin != 0:
-		return &store.Error{Code: store.Invalid, Msg: "a keyspace can only be administered as a whole", Try: "kvctl role grant " + role + " " + keyspace + " admin"}
+		return &store.Error{Code: store.Invalid, Msg: "a keyspace can only be administered as a whole", Try: "kvctl role grant " + role + " " + format.Quote(keyspace) + " admin"}
 	case keyspace != auth.Everything && rights != 0:
 		k, err := c.Keyspace(ctx, 0, keyspace)
 		if err != nil {

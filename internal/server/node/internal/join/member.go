@@ -26,6 +26,7 @@ import (
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/membership"
 	"github.com/dialkv/dialkv/store"
 )
@@ -255,7 +256,7 @@ func (m *Member) Admit(ctx context.Context, c *catalog.Catalog, r *kvpb.JoinRequ
 	if r.Cluster != "" && r.Cluster != m.id.Cluster {
 		return nil, &store.Error{
 			Code: store.TokenMismatch, Op: "join", Node: m.cfg.Node,
-			Msg: "the joining node's data directory belongs to cluster " + r.Cluster + ", this is " + m.id.Cluster,
+			Msg: "the joining node's data directory belongs to cluster " + format.Quote(r.Cluster) + ", this is " + m.id.Cluster,
 			Try: "another --data directory, or --join addresses of its own cluster",
 		}
 	}
