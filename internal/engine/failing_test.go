@@ -164,7 +164,9 @@ func TestDiskThatReservesNoSpaceIsNoFailure(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := (&guardedLog{File: unwilling{f}, e: e}).Preallocate(0, 1<<20); !errors.Is(err, syscall.EOPNOTSUPP) || e.Err() != nil {
+	log := &guardedLog{File: unwilling{f}, e: e}
+	must(log.Preallocate(0, 1<<20))
+	if _, err := log.Write([]byte("record")); err != nil || e.Err() != nil {
 		t.Errorf("Pebble hears %v, and the engine ends with %v", err, e.Err())
 	}
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -32,7 +33,7 @@ func (g guarded) Create(name string, category vfs.DiskWriteCategory) (f vfs.File
 			return nil, err
 		}
 	case isLog(name):
-		return g.openLog(name, func() (vfs.File, error) { err := create(); return f, err })
+		return g.createLog(name, category)
 	case strings.HasSuffix(name, ".sst"):
 		if g.e.Err() != nil {
 			<-time.After(again) // Pebble repeats a failed write at once, and forever
@@ -55,20 +56,6 @@ func (g guarded) Create(name string, category vfs.DiskWriteCategory) (f vfs.File
 	return small, nil
 }
 
-// ReuseForWrite is called only for logs. Pebble allows it to create a new file instead.
-func (g guarded) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	if spare := &g.e.spare; spare.removed[from] || spare.shrinking.Load() {
-		delete(spare.removed, from)
-		_ = g.Remove(from) // if it stays, the next start removes it
-		return g.Create(to, category)
-	}
-	g.e.synced.forget(from)
-	return g.openLog(to, func() (vfs.File, error) {
-		f, err := g.FS.ReuseForWrite(from, to, category)
-		return g.e.count(f), err
-	})
-}
-
 // OpenDir opens a folder to sync it.
 func (g guarded) OpenDir(name string) (vfs.File, error) {
 	f, err := g.FS.OpenDir(name)
@@ -82,24 +69,46 @@ func (g guarded) Rename(from, to string) error {
 	return g.e.orEnd(func() error { return g.FS.Rename(from, to) })
 }
 
+// Remove removes a file, or keeps a log for reuse.
 func (g guarded) Remove(name string) error {
 	g.e.synced.forget(name)
-	return g.e.unlessOver(func() error { return g.FS.Remove(name) })
+	return g.e.removeFiles(g.e.logs.retire(name))
+}
+
+// removeFiles removes files of the database, unless the engine has ended.
+func (e *Engine) removeFiles(paths []string) (err error) {
+	for _, path := range paths {
+		err = cmp.Or(err, e.unlessOver(func() error { return e.cfg.FS.Remove(path) }))
+	}
+	return err
 }
 
 // Unwrap returns the underlying disk, for functions that check its type.
 func (g guarded) Unwrap() vfs.FS { return g.FS }
 
-func (g guarded) openLog(path string, do func() (vfs.File, error)) (vfs.File, error) {
+// createLog begins a log, in the file of a spare log if there is one.
+func (g guarded) createLog(path string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	g.e.grown = true
-	if g.e.Err() == nil {
-		f, err := do()
-		if err == nil {
-			return &guardedLog{File: f, e: g.e, path: path, release: g.e.WatchOpen(path), small: g.e.spare.shrinking.Load()}, nil
-		}
-		g.e.failed(err)
+	if g.e.Err() != nil {
+		return nowhere()
 	}
-	return nowhere()
+	var f vfs.File
+	var length int64
+	var err error
+	if spare := g.e.logs.take(); spare != nil {
+		length = spare.length
+		f, err = g.FS.ReuseForWrite(spare.path, path, category)
+	} else {
+		f, err = g.FS.Create(path, category)
+	}
+	if err != nil {
+		g.e.failed(err)
+		return nowhere()
+	}
+	if g.e.opened.Load() { // the first log of a new database has another format
+		g.e.logs.add(path, length)
+	}
+	return &guardedLog{File: g.e.count(f), e: g.e, path: path, release: g.e.WatchOpen(path), allocated: length}, nil
 }
 
 // nowhere returns a file in memory that is never read.
@@ -115,24 +124,27 @@ type guardedLog struct {
 	written prefix // Pebble writes and syncs a log in one goroutine at a time
 	release func() // of WatchOpen
 
-	small    bool  // it is not preallocated before it has smallLogBytes
-	deferred int64 // the length to preallocate then
+	allocated int64 // bytes of the file that have space on the disk
+	wanted    int64 // bytes that Pebble has asked to preallocate; 0 on a disk in memory
 }
 
-// Preallocate is not guarded: it is only a hint, which some disks do not support, and Pebble ignores its error.
+// Preallocate only notes the request. Write grants it in steps.
 func (f *guardedLog) Preallocate(offset, length int64) error {
-	if f.small {
-		f.deferred = offset + length
-		return nil
+	f.wanted = offset + length
+	return nil
+}
+
+// allocate preallocates the next step if a write that ends at the given offset needs it.
+func (f *guardedLog) allocate(end int64) {
+	next := min(end+min(max(end, minLogStep), maxLogStep), f.wanted)
+	if end > f.allocated && next > f.allocated {
+		_ = f.File.Preallocate(f.allocated, next-f.allocated) // only a hint, which some disks do not support
+		f.allocated = next
 	}
-	return f.File.Preallocate(offset, length)
 }
 
 func (f *guardedLog) Write(b []byte) (int, error) {
-	if f.small && f.written.length >= smallLogBytes {
-		f.small = false
-		_ = f.Preallocate(0, f.deferred)
-	}
+	f.allocate(f.written.length + int64(len(b)))
 	return len(b), f.unless(func() error {
 		f.written = f.written.extend(b) // first, because the disk may change b
 		_, err := f.File.Write(b)
@@ -161,6 +173,7 @@ func (f *guardedLog) SyncTo(length int64) (full bool, err error) {
 
 func (f *guardedLog) Close() error {
 	f.release()
+	f.e.logs.noteClosed(f.path, f.written.length)
 	if err := f.File.Close(); err != nil {
 		f.e.failed(err)
 	}

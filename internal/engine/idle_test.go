@@ -29,7 +29,7 @@ func TestIdleEngineShrinksToItsRows(t *testing.T) {
 					must(b.Commit(false))
 				}
 				<-time.After(untilShrunk)
-				must(e.Sync()) // the first write to a log would preallocate it
+				must(e.Sync()) // preallocates the new log
 				if got := e.Figures().Bytes; got > 2*rows*size {
 					t.Errorf("%s, load %d: %d bytes are kept for %d", name, load, got, rows*size)
 				}

@@ -113,7 +113,8 @@ func (r *reclaimer) run(ctx context.Context) error {
 		if err := sleep.For(ctx, reclaimEvery); err != nil {
 			return err
 		}
-		busy := r.flushes.Load() > flushes || r.written.Load()-written >= 2*r.least()
+		recent := r.written.Load() - written
+		busy := r.flushes.Load() > flushes || recent >= 2*r.least()
 		due, err := r.due(busy)
 		if err == nil {
 			due, err = r.appendSearched(due, busy)
@@ -123,6 +124,9 @@ func (r *reclaimer) run(ctx context.Context) error {
 		}
 		for i := 0; i < len(due) && err == nil; i++ {
 			err = r.compact(ctx, due[i])
+		}
+		if err == nil {
+			err = r.e.flushIfSlow(ctx, recent)
 		}
 		if err == nil {
 			err = r.shrinkIfIdle(ctx)

@@ -49,6 +49,12 @@ func (e *Engine) Reserve() uint64 {
 	return maxTables*e.cfg.MemTable + max(min(tables, maxCompaction), tables/reserveShare)
 }
 
+// shortOfSpace reports whether the disk has less free space than the reserve.
+func (e *Engine) shortOfSpace() bool {
+	disk := e.DiskSpace()
+	return disk.Total > 0 && disk.Free < e.Reserve()
+}
+
 // writeLimits holds the functions of LimitWrites.
 type writeLimits struct {
 	mu      sync.Mutex

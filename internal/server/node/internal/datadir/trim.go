@@ -8,7 +8,7 @@ import (
 )
 
 // TrimLogs frees the space that is preallocated beyond the ends of the write-ahead logs in a directory on
-// the real disk. This is often enough for a start on a full disk. No log may be open for writing.
+// the real disk. This may be enough for a start on a full disk. No log may be open for writing.
 func TrimLogs(dir string) error {
 	logs, err := fs.Glob(os.DirFS(dir), "*/*.log")
 	for _, log := range logs {

@@ -28,8 +28,7 @@ func allocated(t *testing.T, dir string) (bytes int64) {
 }
 
 func TestTrimLogsFreesSpaceAndKeepsRows(t *testing.T) {
-	const memTable = 4 << 20
-	cfg := engine.Config{Dir: t.TempDir(), MemTable: memTable}
+	cfg := engine.Config{Dir: t.TempDir()}
 	e, err := engine.Open(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -39,14 +38,15 @@ func TestTrimLogsFreesSpaceAndKeepsRows(t *testing.T) {
 	if err := errors.Join(e.Sync(), OpenGroups(e).Add(group, 0), e.Sync(), e.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if allocated(t, cfg.Dir) < memTable {
+	before := allocated(t, cfg.Dir)
+	if before < 16<<10 {
 		t.Skip("this file system does not preallocate")
 	}
 
 	if err := TrimLogs(cfg.Dir); err != nil {
 		t.Fatal(err)
 	}
-	if left := allocated(t, cfg.Dir); left > memTable/4 {
+	if left := allocated(t, cfg.Dir); left > before/2 {
 		t.Errorf("the logs still take %d bytes", left)
 	}
 	if e, err = engine.Open(cfg); err != nil {
