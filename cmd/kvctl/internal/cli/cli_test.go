@@ -42,6 +42,14 @@ func TestSplitWords(t *testing.T) {
 		`'it'\''s' it\'s`:       "it's|it's",
 		`"a \"b\" \\ \c" 'd\'`:  `a "b" \ \c|d\`,
 		`two\ words \\ end\`:    `two words|\|end\`,
+
+		`export o C:\out\orders.jsonl -o json`: `export|o|C:\out\orders.jsonl|-o|json`,
+		`C:\[a]\$b out\[1]\ä .\.x ..\_y\ z`:    `C:\[a]\$b|out\[1]\ä|.\.x|..\_y\|z`,
+		`\\server\share --file=D:\(1)`:         `\\server\share|--file=D:\(1)`,
+		`"C:\my files\" "\\nas\O'Neil" "C:\"`:  `C:\my files\|\\nas\O'Neil|C:\`,
+		`--file="C:\$a b" "my files\a.txt"`:    `--file=C:\$a b|my files\a.txt`,
+		`C:\\my\ files\\a "C:\\a" \\\\nas\\a`:  `C:\my files\a|C:\a|\\nas\a`,
+		`n1\|n2 \$x {\"a\":1} a:\ b`:           `n1|n2|$x|{"a":1}|a: b`,
 	} {
 		words, err := SplitWords(text)
 		if got := strings.Join(words, "|"); err != nil || got != want {

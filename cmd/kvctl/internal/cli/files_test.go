@@ -91,3 +91,17 @@ func TestInterruptEndsTheWaitForAStream(t *testing.T) {
 		t.Errorf("reading: %v", err)
 	}
 }
+
+func TestNullDeviceIsNotStandardOutput(t *testing.T) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	if err := errors.Join(writeTo(t.Context(), &Console{Out: w}, os.DevNull, writeNew), w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := io.ReadAll(r); err != nil || len(got) > 0 {
+		t.Errorf("standard output has %q: %v", got, err)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
@@ -172,6 +173,9 @@ func isSameFile(stream any, info fs.FileInfo) bool {
 	f, ok := stream.(*os.File)
 	if !ok {
 		return false
+	}
+	if runtime.GOOS == "windows" && !info.Mode().IsRegular() {
+		return false // devices and pipes have no identity there, so all would be the same file
 	}
 	own, err := f.Stat()
 	return err == nil && os.SameFile(own, info)

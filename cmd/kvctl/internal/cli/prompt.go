@@ -36,7 +36,7 @@ func (ui *Console) NewPrompt() *Prompt {
 				editor.AutoCompleteCallback = tab.onTab(editor)
 				return editor.ReadLine()
 			},
-			keys: func() (func(), error) { return rawKeys(in, editor) },
+			keys: func() (func(), error) { return rawKeys(in, out, editor) },
 		}
 	}
 	return ui.plainPrompt(ui.Out)
@@ -57,13 +57,14 @@ func (ui *Console) plainPrompt(w io.Writer) *Prompt {
 	}
 }
 
-func rawKeys(in *os.File, editor *term.Terminal) (undo func(), err error) {
+func rawKeys(in, out *os.File, editor *term.Terminal) (undo func(), err error) {
 	fd := int(in.Fd())
 	state, err := term.MakeRaw(fd)
 	if err != nil {
 		return nil, err
 	}
-	if width, height, err := term.GetSize(fd); err == nil && width > 0 {
+	// On Windows only the output of a console has a size.
+	if width, height, err := term.GetSize(int(out.Fd())); err == nil && width > 0 {
 		_ = editor.SetSize(width, height) // cannot fail: it writes nothing between two lines
 	}
 	return func() { _ = term.Restore(fd, state) }, nil // nothing can be done about an error
@@ -148,49 +149,4 @@ func (c *Confirmation) Ask(ctx context.Context, question string) error {
 		fmt.Fprintln(c.ui.Err) // end the line of the question
 	}
 	return &store.Error{Code: store.Denied, Msg: "nothing was changed", Try: "--yes"}
-}
-
-// SplitWords splits a line as a POSIX shell does, and expands nothing.
-func SplitWords(line string) ([]string, error) {
-	var words []string
-	var word strings.Builder
-	var quote rune
-	inside, escaped := false, false
-	for _, r := range line {
-		switch {
-		case escaped:
-			if quote == '"' && !strings.ContainsRune("\"\\$`", r) {
-				word.WriteRune('\\') // the backslash is literal
-			}
-			word.WriteRune(r)
-			escaped = false
-		case r == '\\' && quote != '\'':
-			escaped, inside = true, true
-		case quote != 0 && r == quote:
-			quote = 0
-		case quote != 0:
-			word.WriteRune(r)
-		case r == '\'' || r == '"':
-			quote, inside = r, true
-		case r == ' ' || r == '\t':
-			if inside {
-				words = append(words, word.String())
-			}
-			word.Reset()
-			inside = false
-		default:
-			word.WriteRune(r)
-			inside = true
-		}
-	}
-	if quote != 0 {
-		return nil, fmt.Errorf("a quote %c is not closed", quote)
-	}
-	if escaped {
-		word.WriteRune('\\')
-	}
-	if inside {
-		words = append(words, word.String())
-	}
-	return words, nil
 }
