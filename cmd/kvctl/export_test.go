@@ -106,3 +106,26 @@ func TestFileNamesAreShownWithoutControlCharacters(t *testing.T) {
 		}
 	}
 }
+
+func TestImportNamesTheFormatAndWarnsOfBase64(t *testing.T) {
+	t.Parallel()
+	c := inMemory(t, 1)
+	for _, k := range []struct {
+		file, format string
+		warns        bool
+	}{
+		{`[{"key":"a","value":"c2hvcA=="},{"key":"b","value":""},{"key":"c","value":"Zm9v"}]`, "(JSON, utf-8, values as text)", true},
+		{`{"key":"a","value":"/wA="}`, "(JSON lines, utf-8, values as text)", true},
+		{`[{"key":"a","value":"c2hvcA=="},{"key":"b","value":"two words"}]`, "(JSON, ", false},
+		{`[{"key":"a","value":"paid"},{"key":"b","value":"open"},{"key":"c","value":"1000"}]`, "(JSON, ", false},
+		{`[{"key":"a","value":"c2hvcA=="},{"key":"b","value_base64":"c2hvcA=="}]`, "(JSON, ", false},
+		{`[{"key":"a","value":"c2hvcA==","flags":0}]`, "(export of Consul, ", false},
+		{"key;value\na;1\n", "(CSV, utf-8, ", false},
+		{"key\tvalue\na\t1\n", "(TSV, utf-8, ", false},
+	} {
+		_, said := piped(t, c, 0, k.file, "import orders - --dry-run")
+		if !strings.HasPrefix(said, k.format) || strings.Contains(said, "look like base64") != k.warns {
+			t.Errorf("%s: %s", k.file, said)
+		}
+	}
+}

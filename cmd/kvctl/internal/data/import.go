@@ -151,8 +151,8 @@ func (im *importing) check(k *transfer.Keyspace, in io.ReadSeeker, out *imported
 	if err != nil {
 		return nil, err
 	}
-	if text := describeLayout(file.Layout); text != "" && !im.ui.WantsJSON() {
-		im.ui.Progress("(%s)", text)
+	if !im.ui.WantsJSON() {
+		im.ui.Progress("(%s)", describeLayout(file.Layout))
 	}
 	if file.Layout.Guessed {
 		im.warn("the file is not UTF-8 and is read as " + file.Layout.Encoding + "; --encoding selects another")
@@ -167,7 +167,7 @@ func (im *importing) check(k *transfer.Keyspace, in io.ReadSeeker, out *imported
 	return checked, nil
 }
 
-// describeLayout returns in words how a file is read, or "" if it has the objects of kvctl export.
+// describeLayout returns in words how a file is read.
 func describeLayout(l rowfile.Layout) string {
 	switch l.Format {
 	case rowfile.CSV:
@@ -176,16 +176,22 @@ func describeLayout(l rowfile.Layout) string {
 		return "export of Consul, values decoded from base64"
 	case rowfile.Etcd:
 		return "export of etcd, keys and values decoded from base64"
+	case rowfile.JSON:
+		return "JSON, " + l.Encoding + ", values as text"
 	}
-	return ""
+	return "JSON lines, " + l.Encoding + ", values as text"
 }
 
 // describeTable returns in words how a table is read.
 func describeTable(l rowfile.Layout) string {
-	parts := []string{l.Encoding, fmt.Sprintf("delimiter %q", l.Delimiter), "no header"}
-	if l.HeaderLine > 0 {
-		parts[2] = fmt.Sprintf("header in line %d", l.HeaderLine)
+	name, header := "CSV", "no header"
+	if l.Delimiter == "\t" {
+		name = "TSV"
 	}
+	if l.HeaderLine > 0 {
+		header = fmt.Sprintf("header in line %d", l.HeaderLine)
+	}
+	parts := []string{name, l.Encoding, fmt.Sprintf("delimiter %q", l.Delimiter), header}
 	for _, c := range l.Columns {
 		part := fmt.Sprintf("%s from column %d", c.Role, c.Number)
 		if c.Name != "" {

@@ -160,6 +160,7 @@ func (p *jsonParser) exportedRow(o object) (Row, *store.Error) {
 	case j.Key == nil:
 		return Row{}, invalid(tryLine, `the object has no "key"`)
 	}
+	p.summary.values.add(&j)
 	return j.row()
 }
 

@@ -129,3 +129,35 @@ func fromBase64(field, text string) ([]byte, *store.Error) {
 	}
 	return data, nil
 }
+
+const warnBase64 = `all values look like base64, as in a file for Consul or etcd, but are not decoded; ` +
+	`to decode them, rename "value" to "value_base64"`
+
+// base64Census finds files that have the values of Consul or etcd, without the fields by which storeOf knows them.
+type base64Census struct {
+	refuted bool // a row cannot be from such a file
+	values  int  // that are not empty
+	likely  int  // values that are padded, or decode to text; a word such as "paid" is valid base64 too
+}
+
+// add counts a row.
+func (c *base64Census) add(j *jsonRow) {
+	if c.refuted || j.Value == nil || j.TTLMS != nil {
+		c.refuted = true
+		return
+	}
+	if *j.Value == "" {
+		return
+	}
+	data, err := base64.StdEncoding.Strict().DecodeString(*j.Value)
+	c.refuted = err != nil
+	c.values++
+	if strings.HasSuffix(*j.Value, "=") || isText(data) {
+		c.likely++
+	}
+}
+
+// looksEncoded reports whether all values are valid base64, and at least half are unlikely to be anything else.
+func (c *base64Census) looksEncoded() bool {
+	return !c.refuted && c.values > 0 && 2*c.likely >= c.values
+}

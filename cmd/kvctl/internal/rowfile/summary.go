@@ -12,6 +12,7 @@ type Summary struct {
 
 	warnings []string // about the whole file
 	notes    []note
+	values   base64Census
 }
 
 // note is a warning that applies to some rows.
@@ -44,6 +45,9 @@ func (s *Summary) Warnings() []string {
 	warnings := slices.Clone(s.warnings)
 	for _, n := range s.notes {
 		warnings = append(warnings, fmt.Sprintf("%s; rows with it: %d, the first in %s", n.text, n.rows, n.first.Where()))
+	}
+	if s.values.looksEncoded() {
+		warnings = append(warnings, warnBase64)
 	}
 	return warnings
 }
