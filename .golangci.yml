@@ -86,7 +86,7 @@ linters:
         checkers:
           list-mode: lax
           files: ["${config-path}/jepsen-lite/{check,history,isolation,jepsen,internal/linearize}/**", "!$test"]
-          allow: [github.com/dialkv/dialkv/jepsen-lite, github.com/dialkv/dialkv/store$, github.com/dialkv/dialkv/internal/testing/mutant]
+          allow: [github.com/dialkv/dialkv/jepsen-lite, github.com/dialkv/dialkv/store$, github.com/dialkv/dialkv/internal/testing/mutant, github.com/dialkv/dialkv/internal/text/textfile]
           deny:
             - {pkg: github.com/dialkv/dialkv/, desc: "a checker shares no code with the store that it judges"}
         commands:

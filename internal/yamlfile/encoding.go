@@ -2,26 +2,22 @@ package yamlfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"regexp"
+	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/dialkv/dialkv/internal/text/textfile"
 )
 
-// decodeText returns the text of a file in UTF-8, without a byte-order mark and with the line breaks
-// of Unix. It reads UTF-8 and UTF-16. It returns an error for other encodings, because the same byte
-// is a different character in each of them.
+// decodeText returns the text of a file in UTF-8, with the line breaks of Unix. It returns an error for a
+// code page, because the same byte is a different character in each of them.
 func (f File) decodeText(data []byte) ([]byte, error) {
-	if order := utf16Order(data); order != nil {
-		units := make([]uint16, len(data)/2)
-		for i := range units {
-			units[i] = order.Uint16(data[2*i:])
-		}
-		data = []byte(string(utf16.Decode(units)))
+	if e := textfile.Detect(data); e.Codec != nil && len(data)%2 != 0 {
+		return nil, f.invalid(1, "the file begins in "+strings.ToUpper(e.Name)+", but has an odd number of bytes", "saving the file as UTF-8")
 	}
-	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
-	data = bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n"))
+	data = textfile.Decode(data)
 	data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
 	for at := 0; at < len(data); {
 		r, size := utf8.DecodeRune(data[at:])
@@ -33,22 +29,6 @@ func (f File) decodeText(data []byte) ([]byte, error) {
 		at += size
 	}
 	return data, nil
-}
-
-// utf16Order returns the byte order of a text in UTF-16, or nil if the text is in another encoding.
-// Without a byte-order mark, a zero byte beside the first character tells it, as in YAML 1.2,
-// section 5.2.
-func utf16Order(data []byte) binary.ByteOrder {
-	if len(data) < 2 || len(data)%2 != 0 {
-		return nil
-	}
-	switch first, second := data[0], data[1]; {
-	case first == 0xFF && second == 0xFE, first != 0 && second == 0:
-		return binary.LittleEndian
-	case first == 0xFE && second == 0xFF, first == 0 && second != 0:
-		return binary.BigEndian
-	}
-	return nil
 }
 
 // escape matches an escape sequence of JSON, and two that are a surrogate pair as one.

@@ -8,12 +8,11 @@ import (
 	"io"
 	"math"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/dialkv/dialkv/internal/text/textfile"
 )
 
 // Text returns the text of a file in UTF-8. The file may be compressed with gzip, and its text may
-// begin with a byte-order mark of UTF-8 or UTF-16.
+// be in UTF-16 or begin with a byte-order mark. Each CRLF becomes a line feed.
 func Text(r io.Reader) (*bufio.Reader, error) { return LimitedText(r, math.MaxInt64, nil) }
 
 // LimitedText is Text with a limit on the size of the file, before and after decompression and decoding.
@@ -28,12 +27,7 @@ func LimitedText(r io.Reader, limit int64, tooLong error) (*bufio.Reader, error)
 		}
 		in = limited(plain)
 	}
-	for _, mark := range []string{"\xef\xbb\xbf", "\xff\xfe", "\xfe\xff"} {
-		if head, _ := in.Peek(len(mark)); string(head) == mark {
-			return limited(transform.NewReader(in, unicode.BOMOverride(transform.Nop))), nil
-		}
-	}
-	return in, nil
+	return limited(textfile.NewReader(in)), nil
 }
 
 // sizeLimiter returns an error, and not io.EOF, at its limit, so that a long file is never cut short.

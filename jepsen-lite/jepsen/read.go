@@ -132,7 +132,7 @@ func readEvents(s *source, j *joiner) (*logReader, error) {
 	first, _ := s.skipAll(blank)
 	beginning := s.peek(window)
 	if bytes.IndexByte(beginning[:min(len(beginning), 16)], 0) >= 0 {
-		return nil, lineError(s.line, "the file is not text in UTF-8, or in UTF-16 with a byte-order mark")
+		return nil, lineError(s.line, "the file is not text in UTF-8 or UTF-16")
 	}
 	var notMaps error
 	// A log may also begin with one of these bytes, so the first form decides.

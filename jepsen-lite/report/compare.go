@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/text/textfile"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/store"
 )
@@ -34,7 +35,7 @@ func Load(path string) (check.Report, error) {
 		return check.Report{}, invalid(fmt.Sprintf("cannot be read, or is longer than %d bytes", maxResults), err)
 	}
 	var rep check.Report
-	if err := json.Unmarshal(data, &rep); err != nil {
+	if err := json.Unmarshal(textfile.Decode(data), &rep); err != nil {
 		return check.Report{}, invalid("is not a results.json", err)
 	}
 	if !slices.Contains([]check.Verdict{check.Pass, check.Fail, check.Unknown, check.Invalid}, rep.Verdict) {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/security/certs"
+	"github.com/dialkv/dialkv/internal/text/textfile/textfiletest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -151,17 +152,33 @@ func TestBadFilesAreNamed(t *testing.T) {
 
 // Files come as editors on several systems save them.
 func TestFilesMayHaveAMarkAndOtherLineEnds(t *testing.T) {
-	dir := issue(t, newCA(t), "n1", true, time.Hour)
-	for _, name := range []string{certs.CAFile, certs.CertFile, certs.KeyFile, certs.GossipFile} {
-		path := filepath.Join(dir, name)
-		text, err := os.ReadFile(path)
+	for variant := range textfiletest.Variants("") {
+		resave := func(dir string) {
+			files, err := os.ReadDir(dir)
+			must(t, err)
+			for _, file := range files {
+				path := filepath.Join(dir, file.Name())
+				text, err := os.ReadFile(path)
+				must(t, err)
+				must(t, os.WriteFile(path, []byte(textfiletest.Variants(string(text))[variant]), 0o600))
+			}
+		}
+		ca := newCA(t)
+		clean, err := os.ReadFile(filepath.Join(ca, certs.CAFile))
 		must(t, err)
-		must(t, os.WriteFile(path, append([]byte("\ufeff"), bytes.ReplaceAll(text, []byte("\n"), []byte("\r\n"))...), 0o600))
-	}
-	f, err := certs.Open(dir)
-	must(t, err)
-	if len(f.Gossip()) != 1 {
-		t.Errorf("%d gossip keys", len(f.Gossip()))
+		resave(ca)
+		dir := issue(t, ca, "n1", true, time.Hour)
+		if copied, _ := os.ReadFile(filepath.Join(dir, certs.CAFile)); !bytes.Equal(copied, clean) {
+			t.Errorf("%s: the node gets the CA as %.40q", variant, copied)
+		}
+		before, err := certs.Open(dir)
+		must(t, err)
+		resave(dir)
+		after, err := certs.Open(dir)
+		must(t, err)
+		if len(after.Gossip()) != 1 || !bytes.Equal(after.Gossip()[0], before.Gossip()[0]) {
+			t.Errorf("%s: the gossip keys differ", variant)
+		}
 	}
 }
 

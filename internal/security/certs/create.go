@@ -108,7 +108,7 @@ func Create(ca, dir string, c Issue) error {
 			}
 		}
 		if _, err := os.Stat(filepath.Join(dir, GossipFile)); errors.Is(err, fs.ErrNotExist) {
-			text, err := os.ReadFile(filepath.Join(ca, GossipFile))
+			text, err := readText(filepath.Join(ca, GossipFile))
 			switch {
 			case err == nil:
 				also[GossipFile] = text
@@ -117,7 +117,7 @@ func Create(ca, dir string, c Issue) error {
 			}
 		}
 	}
-	if also[CAFile], err = os.ReadFile(filepath.Join(ca, CAFile)); err != nil {
+	if also[CAFile], err = readText(filepath.Join(ca, CAFile)); err != nil {
 		return unreadable(filepath.Join(ca, CAFile), err)
 	}
 	cert, key, err := generate(template, issuer.cert, issuer.key)

@@ -1,7 +1,6 @@
 package certs
 
 import (
-	"bytes"
 	"crypto"
 	"crypto/tls"
 	"crypto/x509"
@@ -14,11 +13,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/text/textfile"
 	"github.com/dialkv/dialkv/store"
 )
 
-// mark is the byte-order mark that some editors write before a text.
-var mark = []byte("\ufeff")
+// readText returns the text of a file.
+func readText(path string) ([]byte, error) {
+	data, err := os.ReadFile(path)
+	return textfile.Decode(data), err
+}
 
 func unreadable(path string, err error) error {
 	try := "kvctl cert node or kvctl cert client, which write all files"
@@ -30,11 +33,10 @@ func unreadable(path string, err error) error {
 
 // blocks returns the PEM blocks of a file.
 func blocks(path string) (found []*pem.Block, err error) {
-	text, err := os.ReadFile(path)
+	text, err := readText(path)
 	if err != nil {
 		return nil, unreadable(path, err)
 	}
-	text = bytes.TrimPrefix(text, mark)
 	for {
 		var block *pem.Block
 		if block, text = pem.Decode(text); block == nil {
@@ -172,14 +174,14 @@ func validUntil(chains [][]*x509.Certificate) (last time.Time) {
 
 // readGossip returns the keys in a file, or nil if there is no file.
 func readGossip(path string) (keys [][]byte, err error) {
-	text, err := os.ReadFile(path)
+	text, err := readText(path)
 	if os.IsNotExist(err) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, unreadable(path, err)
 	}
-	for i, line := range strings.Fields(string(bytes.TrimPrefix(text, mark))) {
+	for i, line := range strings.Fields(string(text)) {
 		key, err := base64.StdEncoding.DecodeString(line)
 		if err != nil || len(key) != 16 && len(key) != 24 && len(key) != 32 { // never quote the line: it is a secret
 			return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("line %d of %s is not a valid key", i+1, path), Try: "32 random bytes in base64: openssl rand -base64 32"}

@@ -1,7 +1,6 @@
 package nodeflags
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -11,11 +10,11 @@ import (
 	"strings"
 	"testing"
 	"time"
-	"unicode/utf16"
 
 	"github.com/spf13/pflag"
 
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/text/textfile/textfiletest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -48,21 +47,10 @@ func checkThreeNodes(t *testing.T, cfg node.Config) {
 	}
 }
 
-// encodedUTF16 returns text as editors on Windows save it in the encoding that they call Unicode.
-func encodedUTF16(text string, order binary.AppendByteOrder) string {
-	var out []byte
-	for _, unit := range utf16.Encode([]rune("\ufeff" + text)) {
-		out = order.AppendUint16(out, unit)
-	}
-	return string(out)
-}
-
 func TestFileIsReadInTheEncodingsOfEditors(t *testing.T) {
-	windows := strings.ReplaceAll(threeNodes, "\n", "\r\n")
-	for name, text := range map[string]string{
-		"UTF-8": threeNodes, "with a byte order mark": "\ufeff" + threeNodes, "with CRLF": windows,
-		"UTF-16, little-endian": encodedUTF16(windows, binary.LittleEndian), "UTF-16, big-endian": encodedUTF16(threeNodes, binary.BigEndian),
-	} {
+	files := textfiletest.Variants(threeNodes)
+	files["UTF-8"] = threeNodes
+	for name, text := range files {
 		t.Run(name, func(t *testing.T) {
 			cfg, err := newFlags(io.Discard).parse([]string{"--config", write(t, text)}, none)
 			if err != nil {
@@ -74,7 +62,7 @@ func TestFileIsReadInTheEncodingsOfEditors(t *testing.T) {
 }
 
 func TestFileWithoutSettingsSetsNothing(t *testing.T) {
-	for _, text := range []string{"", "\n", "# nothing\n", "---\n", "\ufeff", encodedUTF16("", binary.LittleEndian)} {
+	for _, text := range []string{"", "\n", "# nothing\n", "---\n", "\ufeff", "\xff\xfe"} {
 		cfg, err := newFlags(io.Discard).parse([]string{"--id", "n1", "--config", write(t, text)}, none)
 		if err != nil || cfg.Network.Listen != "127.0.0.1:7400" {
 			t.Errorf("%q: %+v, %v", text, cfg, err)

@@ -38,7 +38,7 @@ var levels = []string{"eventual", "monotonic", "read-your-writes", "causal", "qu
 // proseFields are the fields that are only shown.
 var proseFields = []string{"title", "task", "hint", "solved", "remember", "missing", "values"}
 
-// readText returns the text of a file, which may be in UTF-8 or UTF-16 with a byte-order mark.
+// readText returns the text of a file in UTF-8.
 func readText(r io.Reader) ([]byte, error) {
 	text, err := history.LimitedText(r, maxFile, &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the file is larger than %d KiB", maxFile>>10)})
 	if err != nil {

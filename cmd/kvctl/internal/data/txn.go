@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/internal/text/textfile"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -150,7 +151,7 @@ func (t *txn) text() ([]byte, error) {
 	case cli.IsTerminal(in):
 		t.ui.Progress("one statement a line, then Ctrl-D: if value(a) = 1, then put a 2, else get a")
 	}
-	text, err := io.ReadAll(io.LimitReader(in, maxTxnText+1))
+	text, err := io.ReadAll(io.LimitReader(textfile.NewReader(in), maxTxnText+1))
 	if err != nil {
 		return nil, &store.Error{Code: store.Invalid, Msg: "the statements cannot be read", Cause: err, Try: "-f FILE"}
 	}

@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/text/textfile/textfiletest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -123,5 +126,14 @@ func TestTypographicQuotesWithinWordsAreKept(t *testing.T) {
 	txn, err := parseTxn("then put Bob’s '“yes”'")
 	if err != nil || txn.Then[0].Key != "Bob’s" || string(txn.Then[0].Value) != "“yes”" {
 		t.Errorf("%+v, %v", txn, err)
+	}
+}
+
+func TestStandardInputMayHaveAnyEncoding(t *testing.T) {
+	for variant, file := range textfiletest.Variants("# a comment\nthen put zoë 1\n") {
+		command := txn{access: access{ui: &cli.Console{In: strings.NewReader(file)}, target: new(target.Selector)}}
+		if got, err := command.read(); err != nil || len(got.Then) != 1 || got.Then[0].Key != "zoë" {
+			t.Errorf("%s: %+v, %v", variant, got, err)
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/dialkv/dialkv/internal/text/textfile"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -102,7 +103,7 @@ func (w *writer) write(src, dest string, body any) {
 // read calls take with each message until the input ends, and then returns nil. It calls bad for a
 // line that is not a message, and continues. A line of more than MaxLine bytes is TooLarge.
 func read(in io.Reader, take func(message), bad func(error)) error {
-	lines := bufio.NewScanner(in)
+	lines := bufio.NewScanner(textfile.NewReader(in))
 	lines.Buffer(nil, MaxLine)
 	for lines.Scan() {
 		var m message

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/dialkv/dialkv/internal/text/textfile/textfiletest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -201,5 +202,15 @@ func TestErrorsHaveMaelstromsCodes(t *testing.T) {
 	}
 	if got := failed(errors.New("nobody classified this"))["code"]; got != codeCrash {
 		t.Errorf("an error that nobody classified gets %v", got)
+	}
+}
+
+func TestMessagesMayHaveAnyEncoding(t *testing.T) {
+	for variant, file := range textfiletest.Variants(strings.Repeat(`{"src":"zoë","dest":"n1","body":{}}`+"\n", 2)) {
+		var senders string
+		err := read(strings.NewReader(file), func(m message) { senders += m.Src }, func(err error) { t.Errorf("%s: %v", variant, err) })
+		if err != nil || senders != "zoëzoë" {
+			t.Errorf("%s: messages of %q: %v", variant, senders, err)
+		}
 	}
 }

@@ -10,28 +10,16 @@ import (
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/encoding/unicode/utf32"
 
 	"github.com/dialkv/dialkv/internal/backup/filekind"
+	"github.com/dialkv/dialkv/internal/text/textfile"
 )
 
 const (
 	bufferBytes   = 64 << 10
-	byteOrderMark = "\uFEFF"
+	byteOrderMark = textfile.Mark
 	tryEncoding   = "--encoding with that of the file, such as windows-1250, windows-1251, macintosh or shift_jis; or save it as UTF-8"
 )
-
-// marks lists the byte-order marks. That of UTF-32LE begins with that of UTF-16LE.
-var marks = []struct {
-	prefix, name string
-	encoding     encoding.Encoding
-}{
-	{byteOrderMark, "utf-8", nil},
-	{"\xff\xfe\x00\x00", "utf-32le", utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM)},
-	{"\x00\x00\xfe\xff", "utf-32be", utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)},
-	{"\xff\xfe", "utf-16le", unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)},
-	{"\xfe\xff", "utf-16be", unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)},
-}
 
 // binaryFormats lists the beginnings of files that are taken for tables by mistake.
 var binaryFormats = []struct{ prefix, name, try string }{
@@ -60,15 +48,14 @@ func (f *File) detectEncoding(name string) (certain bool, err error) {
 	if err := filekind.Of(head).InsteadOf(filekind.Text); err != nil {
 		return false, err
 	}
-	for _, m := range marks {
-		if bytes.HasPrefix(head, []byte(m.prefix)) {
-			f.Layout.Encoding, f.encoding = m.name, m.encoding
-			return true, nil
-		}
+	if e := textfile.Detect(head); e.Marked {
+		f.Layout.Encoding, f.encoding = e.Name, e.Codec
+		return true, nil
 	}
 	if name != "" {
 		return true, f.setEncoding(name)
 	}
+	// A table may begin with any character, so all of its head decides.
 	var zeros [2]int // at even and at odd offsets
 	for i, b := range head {
 		if b == 0 {
@@ -166,21 +153,11 @@ func (f *File) rewind() (*bufio.Reader, error) {
 
 // text returns the file from its beginning in UTF-8, without a byte-order mark.
 func (f *File) text() (*bufio.Reader, error) {
-	text, err := f.rewind()
+	raw, err := f.rewind()
 	if err != nil {
 		return nil, err
 	}
-	if f.encoding != nil {
-		text = bufio.NewReaderSize(f.encoding.NewDecoder().Reader(text), bufferBytes)
-	}
-	head, err := text.Peek(len(byteOrderMark))
-	if string(head) == byteOrderMark {
-		_, err = text.Discard(len(head))
-	}
-	if err == io.EOF {
-		err = nil
-	}
-	return text, err
+	return bufio.NewReaderSize(textfile.NewReaderAs(raw, f.encoding), bufferBytes), nil
 }
 
 // checkDecoded returns a *BadRow if the decoder has replaced bytes of a row of a table.

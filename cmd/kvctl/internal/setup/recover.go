@@ -14,14 +14,13 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/internal/text/textfile"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -314,7 +313,7 @@ func (cs *Commands) recoverCluster(dirs, files []string, apply bool) error {
 // maxStockBytes limits a file of --from. A group takes about 400 bytes.
 const maxStockBytes = 16 << 20
 
-// readStock reads the output of node recover -o json, also in UTF-16, as PowerShell saves it.
+// readStock reads a report of node recover.
 func readStock(path string) (node.Stock, error) {
 	invalid := func(err error) (node.Stock, error) {
 		return node.Stock{}, &store.Error{Code: store.Invalid, Msg: path + " does not describe a node", Cause: err, Try: "kvctl node recover --data DIR --report FILE"}
@@ -327,7 +326,7 @@ func readStock(path string) (node.Stock, error) {
 		return invalid(fmt.Errorf("it is larger than the limit of %d MiB", maxStockBytes>>20))
 	}
 	var in recoveredJSON
-	text := transform.NewReader(bytes.NewReader(data), unicode.BOMOverride(transform.Nop))
+	text := textfile.NewReader(bytes.NewReader(data))
 	if err := json.NewDecoder(text).Decode(&in); err != nil || store.CheckName("node", in.Node) != nil || in.Cluster == "" {
 		return invalid(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/internal/sys/atomicfile"
+	"github.com/dialkv/dialkv/internal/text/textfile"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -59,6 +60,7 @@ func (s *Session) decode(b []byte) error {
 	if len(b) > maxSessionFile {
 		return fmt.Errorf("it has more than %d MiB", maxSessionFile>>20)
 	}
+	b = textfile.Decode(b)
 	if len(bytes.TrimSpace(b)) == 0 {
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/internal/text/textfile"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 	"github.com/dialkv/dialkv/store"
 )
@@ -48,7 +49,7 @@ func experiment(name string) (*lab.Experiment, []byte, error) {
 		return nil, nil, &store.Error{Code: store.Invalid, Op: "lab", Msg: name + " cannot be read", Cause: err, Try: "kvctl lab list, or the name of a file"}
 	}
 	e, err := lab.Parse(file, data)
-	return e, data, err
+	return e, textfile.Decode(data), err
 }
 
 // lessonJSON is a lesson or a file in -o json.
