@@ -1,6 +1,7 @@
 package localcluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -23,7 +24,7 @@ func (p *Procs) Add(ctx context.Context, name string) (string, error) {
 		if err := checkNew(name, e.ids(), e.Removed); err != nil {
 			return err
 		}
-		if err := e.checkOwnership(); err != nil {
+		if err := cmp.Or(e.checkNodeDirectory(name), e.checkOwnership()); err != nil {
 			return err
 		}
 		placed, err := p.place(*e, name)

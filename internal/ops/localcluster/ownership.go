@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/dialkv/dialkv/internal/sys/oserr"
 	"github.com/dialkv/dialkv/store"
@@ -116,8 +117,16 @@ func (r *Registry) directory(e *Entry, cfg StartConfig) (string, error) {
 
 // read reads the entry of a cluster. If the registry was copied together with the cluster's default directory, the
 // file names the directory and the processes of the original. read then returns the entry of the copy.
+//
+// If the file system ignores case, the file may belong to another cluster. read then returns AlreadyExists.
 func (r *Registry) read(name string) (Entry, error) {
 	e, err := readEntry(r.file(name))
+	if e.Name != name && strings.EqualFold(e.Name, name) {
+		return Entry{}, &store.Error{
+			Code: store.AlreadyExists, Try: "--name " + e.Name + ", or another name",
+			Msg: fmt.Sprintf("there is a cluster %s, and this file system cannot tell %s from it", e.Name, name),
+		}
+	}
 	own, original := r.DataDir(name), &Registry{dir: filepath.Dir(filepath.Dir(e.Dir))}
 	if err != nil || e.Dir != original.DataDir(name) || sameFile(e.Dir, own) || !e.isIn(own) {
 		return e, err
@@ -129,6 +138,20 @@ func (r *Registry) read(name string) (Entry, error) {
 		}
 	}
 	return e, nil
+}
+
+// checkNodeDirectory returns AlreadyExists if a new node would get the directory of another, because the file system
+// ignores case or a final dot.
+func (e Entry) checkNodeDirectory(name string) error {
+	for _, id := range append(e.ids(), e.Removed...) {
+		if sameFile(filepath.Join(e.Dir, id), filepath.Join(e.Dir, name)) {
+			return &store.Error{
+				Code: store.AlreadyExists, Node: name, Try: "another name",
+				Msg: fmt.Sprintf("this file system cannot tell the directory of %s from that of %s", name, id),
+			}
+		}
+	}
+	return nil
 }
 
 func sameFile(a, b string) bool {

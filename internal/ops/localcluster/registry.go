@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/sys/atomicfile"
+	"github.com/dialkv/dialkv/internal/text/textfile"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -117,7 +118,7 @@ func (r *Registry) Entry(name string) (Entry, error) {
 		return Entry{}, err
 	}
 	e, err := r.read(name)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, store.AlreadyExists) {
 		return Entry{}, r.unknown(name)
 	}
 	return e, err
@@ -137,7 +138,7 @@ func readEntry(path string) (Entry, error) {
 		return Entry{}, fmt.Errorf("localcluster: %w", err)
 	}
 	var e Entry
-	if err := json.Unmarshal(b, &e); err != nil {
+	if err := json.Unmarshal(textfile.Decode(b), &e); err != nil {
 		return Entry{}, &store.Error{Code: store.Corrupt, Msg: path + " cannot be read", Cause: err, Try: "move it away, and kvctl cluster start --dir DIR"}
 	}
 	return e, nil
@@ -145,13 +146,15 @@ func readEntry(path string) (Entry, error) {
 
 // Names returns the names of the clusters, in order.
 func (r *Registry) Names() ([]string, error) {
-	files, err := filepath.Glob(r.file("*"))
+	files, err := os.ReadDir(filepath.Join(r.dir, "clusters"))
 	if err != nil {
 		return nil, fmt.Errorf("localcluster: registry: %w", err)
 	}
-	names := make([]string, len(files))
-	for i, file := range files {
-		names[i] = strings.TrimSuffix(filepath.Base(file), ".json")
+	names := []string{}
+	for _, file := range files {
+		if name, ok := strings.CutSuffix(file.Name(), ".json"); ok {
+			names = append(names, name)
+		}
 	}
 	slices.Sort(names)
 	return names, nil
@@ -163,7 +166,7 @@ func (r *Registry) Current() string {
 	if err != nil {
 		return ""
 	}
-	return strings.TrimSpace(string(b))
+	return strings.TrimSpace(string(textfile.Decode(b)))
 }
 
 // Use makes a cluster the current one.
