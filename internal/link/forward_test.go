@@ -6,9 +6,9 @@ import (
 	"io"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/sys/netdial"
 )
 
@@ -180,9 +180,9 @@ func TestRelayClosesBothEnds(t *testing.T) {
 		},
 		"one closes after idle and slow times": func(t *testing.T, one, other net.Conn) {
 			for range 3 {
-				time.Sleep(time.Hour)
+				<-time.After(time.Hour)
 				send(t, one, "late")
-				time.Sleep(relaySilence - time.Second)
+				<-time.After(relaySilence - time.Second)
 				expect(t, other, "late")
 			}
 			_ = one.Close()
@@ -190,7 +190,7 @@ func TestRelayClosesBothEnds(t *testing.T) {
 	} {
 		for _, one := range []int{0, 1} {
 			t.Run(name, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				linktest.Bubble(t, func(t *testing.T) {
 					var ends, relayed [2]net.Conn
 					ends[0], relayed[0] = net.Pipe()
 					ends[1], relayed[1] = net.Pipe()
