@@ -21,9 +21,9 @@ declare -A wine_gaps=(
 start_wine() {
 	require wine wine wine64 && require x86_64-w64-mingw32-ld binutils-mingw-w64-x86-64 || return
 	export WINEPREFIX=$out/wine WINEDEBUG=-all WINEDLLOVERRIDES=mscoree,mshtml=
-	mkdir "$WINEPREFIX" && wineserver --persistent || return
-	cleanups+=(stop_wine)
 	# Wine's services keep their output open, so it must not be a pipe.
+	mkdir "$WINEPREFIX" && wineserver --persistent >"$out/wineserver.log" 2>&1 || return
+	cleanups+=(stop_wine)
 	wineboot --init </dev/null >"$out/wineboot.log" 2>&1 || { cat "$out/wineboot.log"; return 1; }
 	add_random_library && write_overlay
 }

@@ -16,6 +16,10 @@ import (
 // programs is the directory for the program under test.
 var programs string
 
+// otherProgram names the environment variable with the path of a program to test instead, such as a script that
+// runs kvctl.exe under Wine.
+const otherProgram = "KV_TEST_KVCTL"
+
 func TestMain(m *testing.M) {
 	dir, err := os.MkdirTemp("", "kvctl-systemtest-")
 	if err != nil {
@@ -26,10 +30,10 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// kvctl returns the path of the program under test. The first call builds it, unless KV_TEST_KVCTL has its path.
+// kvctl returns the path of the program under test. The first call builds it, unless otherProgram is set.
 func kvctl(t testing.TB) string {
 	t.Helper()
-	if path := os.Getenv("KV_TEST_KVCTL"); path != "" {
+	if path := os.Getenv(otherProgram); path != "" {
 		return path
 	}
 	path, err := build()

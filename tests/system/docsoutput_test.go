@@ -17,12 +17,18 @@ import (
 // ellipsis stands for output that a page omits.
 const ellipsis = "…"
 
+// windowsPath matches the end of a path as kvctl.exe prints it. Pages show paths with slashes.
+var windowsPath = regexp.MustCompile(`(\w)\\(\w+\.\w+)`)
+
 // printed checks the output of the previous command. Each argument after the first is a line that the page shows.
 func printed(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: printed ordered|sorted LINE…")
 	}
 	stdout, stderr := ts.ReadFile("stdout"), ts.ReadFile("stderr")
+	if os.Getenv(otherProgram) != "" {
+		stdout = windowsPath.ReplaceAllString(stdout, "$1/$2")
+	}
 	shown, outLines, errLines := args[1:], outputLines(stdout), outputLines(stderr)
 	if args[0] == "sorted" {
 		slices.Sort(shown)
