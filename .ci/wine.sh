@@ -13,6 +13,7 @@ windows_packages=(
 # wine_gaps maps the tests that fail because of Wine to the reason.
 no_reset="Wine closes a socket normally where Windows resets it"
 declare -A wine_gaps=(
+	[TestEachFileIsGradedByItself]="Wine reports success for a symbolic link, but creates none"
 	[TestErrorsAreThoseOfPackageNet]=$no_reset
 	[TestWithoutFaultsTheSocketIsBareAndRulesAreRefused]=$no_reset
 )
