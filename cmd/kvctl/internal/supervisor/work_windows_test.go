@@ -26,21 +26,23 @@ func TestMain(m *testing.M) {
 		if _, err := Start(context.Background(), commandFor("parent", os.Stdout), leaseOf(time.Hour)); err != nil {
 			log.Fatal(err)
 		}
-		time.Sleep(time.Hour)
+		waitToBeKilled()
 	case "parent", "leaver":
 		child := cmdFor("child", os.Stdout)
 		if err := child.Start(); err != nil {
 			log.Fatal(err)
 		}
 		if role == "parent" {
-			time.Sleep(time.Hour)
+			waitToBeKilled()
 		}
 		os.Exit(9)
 	case "child":
 		fmt.Println(os.Getpid())
-		time.Sleep(time.Hour)
+		waitToBeKilled()
 	}
 }
+
+func waitToBeKilled() { windows.SleepEx(uint32(time.Hour.Milliseconds()), false) }
 
 func commandFor(role string, out io.Writer) Command {
 	return Command{Args: os.Args[:1], Env: append(os.Environ(), roleVariable+"="+role), Stdout: out}
