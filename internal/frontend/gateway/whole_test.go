@@ -47,8 +47,14 @@ func (n *node) Keyspace(context.Context, uint64, string) (shard.Keyspace, error)
 }
 
 func (n *node) Replica(group store.GroupID) (rpc.Replica, bool) {
-	n.group = group
-	return n, true
+	return replica{n, group}, true
+}
+
+// replica is the replica of one group. The node also looks replicas up for the topology, so only a request sets
+// node.group.
+type replica struct {
+	*node
+	id store.GroupID
 }
 
 func (n *node) Peer(store.GroupID) (rpc.PeerReplica, bool) { return nil, false }
@@ -56,22 +62,22 @@ func (n *node) Sessions() rpc.Sessions                     { return unsigned{} }
 func (n *node) Status() store.Status                       { return store.Status{Revision: 9} }
 func (n *node) Run(context.Context) error                  { return nil }
 
-func (n *node) Read(_ context.Context, q store.Query) (store.Page, error) {
-	n.query = q
-	return n.page, nil
+func (r replica) Read(_ context.Context, q store.Query) (store.Page, error) {
+	r.group, r.query = r.id, q
+	return r.page, nil
 }
 
-func (n *node) Write(_ context.Context, c store.Command) (store.Result, error) {
+func (r replica) Write(_ context.Context, c store.Command) (store.Result, error) {
 	if c.Op == store.OpenSession {
 		return store.Result{Revision: 100}, nil
 	}
-	n.command = c
-	return n.result, nil
+	r.group, r.command = r.id, c
+	return r.result, nil
 }
 
-func (n *node) Watch(_ context.Context, q store.WatchQuery) (store.Changes, error) {
-	n.watched = q
-	return &said{n.changes}, nil
+func (r replica) Watch(_ context.Context, q store.WatchQuery) (store.Changes, error) {
+	r.group, r.watched = r.id, q
+	return &said{r.changes}, nil
 }
 
 // said is a watch that says what it has and then falls too far behind.
