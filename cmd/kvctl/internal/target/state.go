@@ -188,6 +188,10 @@ func newestTopology(ctx context.Context, c localcluster.Cluster) *kvpb.TopologyR
 // than Unavailable and NotLeader. It returns the last result.
 func OnAnyNode(ctx context.Context, c localcluster.Cluster, ask func(kvpb.AdminClient) error) error {
 	nodes := majorityFirst(ReportedState(ctx, c))
+	// A request can fail because of the deadline just before the context ends.
+	if end, ok := ctx.Deadline(); ok && !time.Now().Before(end) {
+		<-ctx.Done()
+	}
 	if ctx.Err() != nil { // the nodes had no time to respond
 		return store.Expired(ctx, "the cluster")
 	}
