@@ -8,14 +8,15 @@ import (
 )
 
 // ConnLimit limits the open connections of one kind. At the limit, the connection that has been
-// silent longest is closed for a new one, so that unused connections keep nobody out.
+// silent longest is closed for a new one, so that unused connections keep nobody out. If all are in use, the
+// host with the most connections gives one up to a host that has at most half as many.
 type ConnLimit struct {
 	Name string // for metrics and the log
 	Max  int
 	// Budget, if set, is shared with other limits. When it is used up, the limit counts as reached.
 	Budget *ConnBudget
 	// Spare protects connections on which anything was sent or received within that time. One
-	// that was never used is not protected. If all are, the new connection is refused.
+	// that was never used is not protected.
 	Spare time.Duration
 	// Reached is called for each connection that is closed or refused because of the limit.
 	// It must not wait.
@@ -48,6 +49,7 @@ func (b *ConnBudget) release() {
 // LimitedConn is an accepted connection that counts toward a limit until it is closed.
 type LimitedConn struct {
 	net.Conn
+	host     string // of the remote address
 	accepted time.Time
 	used     atomic.Int64 // when it last carried bytes, in nanoseconds after accepted; 0 is never
 
@@ -61,7 +63,8 @@ func (c *LimitedConn) NetConn() net.Conn { return c.Conn }
 // Admit counts a new connection toward the limit. If it reports false, there is no room
 // and the connection is closed.
 func (l *ConnLimit) Admit(raw net.Conn) (*LimitedConn, bool) {
-	c := &LimitedConn{Conn: raw, accepted: time.Now()}
+	host, _, _ := net.SplitHostPort(raw.RemoteAddr().String()) // addresses without a port count as one host
+	c := &LimitedConn{Conn: raw, host: host, accepted: time.Now()}
 	return c, c.moveTo(l)
 }
 
@@ -89,7 +92,7 @@ func (c *LimitedConn) moveTo(to *ConnLimit) bool {
 }
 
 // take adds c. If the limit was reached it returns the connection to be closed for c, or
-// false if every other one is in use.
+// false if there is none.
 func (l *ConnLimit) take(c *LimitedConn) (silent *LimitedConn, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -97,7 +100,7 @@ func (l *ConnLimit) take(c *LimitedConn) (silent *LimitedConn, ok bool) {
 		l.open = make(map[*LimitedConn]struct{})
 	}
 	if len(l.open) >= l.Max || !l.Budget.take() {
-		if silent = l.longestSilent(); silent == nil {
+		if silent = l.toReplace(c.host); silent == nil {
 			return nil, false
 		}
 		delete(l.open, silent)
@@ -106,14 +109,29 @@ func (l *ConnLimit) take(c *LimitedConn) (silent *LimitedConn, ok bool) {
 	return silent, true
 }
 
-// longestSilent returns the connection that may be closed for another, or nil.
-func (l *ConnLimit) longestSilent() (found *LimitedConn) {
+// toReplace returns the connection to close for a new one from host, or nil.
+func (l *ConnLimit) toReplace(host string) *LimitedConn {
+	if c := l.longestSilent(func(c *LimitedConn, silent time.Duration) bool { return c.used.Load() == 0 || silent >= l.Spare }); c != nil {
+		return c
+	}
+	counts, most := make(map[string]int), 0
+	for c := range l.open {
+		counts[c.host]++
+		most = max(most, counts[c.host])
+	}
+	if most < 2*(counts[host]+1) {
+		return nil
+	}
+	return l.longestSilent(func(c *LimitedConn, _ time.Duration) bool { return counts[c.host] == most })
+}
+
+// longestSilent returns the eligible connection that has been silent longest, or nil.
+func (l *ConnLimit) longestSilent(eligible func(c *LimitedConn, silent time.Duration) bool) (found *LimitedConn) {
 	var longest time.Duration
 	now := time.Now()
 	for c := range l.open {
-		used := time.Duration(c.used.Load())
-		silent := now.Sub(c.accepted) - used
-		if (used == 0 || silent >= l.Spare) && (found == nil || silent > longest) {
+		silent := now.Sub(c.accepted) - time.Duration(c.used.Load())
+		if eligible(c, silent) && (found == nil || silent > longest) {
 			found, longest = c, silent
 		}
 	}

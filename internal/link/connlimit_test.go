@@ -80,6 +80,35 @@ func TestFullLimitSparesThoseInUse(t *testing.T) {
 	})
 }
 
+// fromHost is a connection with the address of a host.
+type fromHost struct {
+	net.Conn
+	host byte
+}
+
+func (c fromHost) RemoteAddr() net.Addr {
+	return &net.TCPAddr{IP: net.IPv4(192, 0, 2, c.host), Port: 1}
+}
+
+func TestHostWithMostConnectionsGivesWay(t *testing.T) {
+	l := &ConnLimit{Max: 6, Spare: time.Hour, Reached: func(string, string) {}}
+	admitted := func(host byte, tries int) (n int) {
+		for range tries {
+			raw, _ := net.Pipe()
+			if c, ok := l.Admit(fromHost{raw, host}); ok {
+				c.note(1)
+				n++
+			}
+		}
+		return n
+	}
+	// The second host gets connections until the first has 4, which is less than twice 3.
+	got := []int{admitted(1, 10), admitted(2, 10), admitted(1, 10), admitted(3, 1)}
+	if want := []int{6, 2, 0, 1}; !slices.Equal(got, want) || l.count() != 6 {
+		t.Errorf("the hosts got %v connections, want %v; %d are open", got, want, l.count())
+	}
+}
+
 // Connections that send nothing, or a part of a greeting, keep out neither nodes nor clients.
 func TestUnidentifiedConnectionsKeepNobodyOut(t *testing.T) {
 	for name, c := range map[string]struct {
