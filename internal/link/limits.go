@@ -25,7 +25,7 @@ type limits struct {
 
 // NewClientBudget returns the budget for the connections of clients at all listeners: three eighths of the
 // files that the process may open. Connections that are not admitted yet take at most a quarter, and
-// health checks and the page a sixteenth. So five sixteenths are left to storage and to other nodes.
+// health checks and the page a sixteenth. So three sixteenths are left to storage, and two to other nodes.
 func NewClientBudget(files int) *ConnBudget { return &ConnBudget{max: max(1, int64(files)*3/8)} }
 
 // newLimits returns the limits for a process that may open so many files.
