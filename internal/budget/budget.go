@@ -1,8 +1,9 @@
-// Package budget limits the memory that a node holds for large requests that it reads, and for answers
-// that its clients have not read yet. All listeners of a node draw on one Budget.
+// Package budget decides what a node holds for each connection of its clients: memory, with a [Budget], and
+// slots for calls and watches, with [Admits].
 //
-// Each connection has an Account, which may hold a quarter of the budget. When memory is scarce, stalled
-// connections are closed. If that does not free enough, the memory is refused.
+// One rule applies to all of them. Below the node's limit, a connection gets what it asks for, up to a limit of its own.
+// At the node's limit, the connections that hold most give way: they get no more, while those that hold little may
+// exceed the limit by half. Memory is also taken back, by closing connections.
 package budget
 
 import (
@@ -13,7 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
@@ -23,19 +23,33 @@ import (
 // answers take no lock, and are never refused.
 const Small = 64 << 10
 
+// RetryInterval is how often a request that waits for memory asks for it.
+const RetryInterval = 10 * time.Millisecond
+
+// progressBytes is how many bytes a connection must transfer to have made progress.
+const progressBytes = 16 << 10
+
+// ceiling returns how much all connections may hold of something that has the given limit.
+func ceiling(limit int64) int64 { return limit + limit/2 }
+
+// Admits reports whether a connection gets a slot of which the node has limit. used counts the slots of all
+// connections, and held those of this one. Both include the new slot.
+func Admits(used, held, limit int64) bool {
+	return used <= limit || (held <= limit/512 && used <= ceiling(limit))
+}
+
 // Budget is the memory of all connections. A nil Budget has no limit.
 type Budget struct {
 	limit    int64
 	patience time.Duration
 	used     atomic.Int64 // only changed with mu held
-	hosts    admission.Gates[string]
 
 	mu      sync.Mutex
 	holders map[*Account]struct{} // the accounts that hold memory
 }
 
-// New returns a budget of limit bytes. A connection is stalled if it holds memory and has released none
-// for longer than patience.
+// New returns a budget of limit bytes. A connection is stalled if it holds memory and has neither released
+// any nor made progress for longer than patience.
 func New(limit int64, patience time.Duration) *Budget {
 	return &Budget{limit: limit, patience: patience, holders: make(map[*Account]struct{})}
 }
@@ -44,29 +58,31 @@ func New(limit int64, patience time.Duration) *Budget {
 func (b *Budget) Used() int64 { return b.used.Load() }
 
 // share is how many bytes one account may hold.
-func (b *Budget) share() int64 { return b.limit / 4 }
+func (b *Budget) share() int64 { return b.limit / 2 }
 
 // highWater is the use above which memory is scarce.
-func (b *Budget) highWater() int64 { return b.limit - b.share() }
+func (b *Budget) highWater() int64 { return b.limit - b.limit/4 }
 
 // Account is the memory of one connection. It is safe for concurrent use. A nil Account has no limit.
 type Account struct {
 	budget *Budget
 	cut    func() bool
-	alive  stall.Progress // see Respond
+	// moved counts the bytes that were transferred since the last progress.
+	moved    atomic.Int64
+	progress stall.Progress
 
 	// Guarded by the mu of the budget.
 	held     int64
-	progress time.Time // when it began to hold memory, or last released some
+	released time.Time // when it began to hold memory, or last released some
 	closed   bool
 	outgrown bool
 }
 
-// Open returns the account of a connection, which the caller must close.
+// Open returns the account of a connection. The caller must close it, or release all that it has taken.
 //
-// The budget calls cut to end the connection if it is stalled and its memory is needed. cut returns false,
-// and does nothing, if the connection waits for the node and not for its client. It must not block or use
-// the budget. It is not called after Close has returned.
+// The budget calls cut to end the connection if its memory is needed. cut returns false, and does nothing, if
+// the connection waits for the node and not for its client. It must not block or use the budget. It is not
+// called after Close has returned.
 func (b *Budget) Open(cut func() bool) *Account {
 	if b == nil {
 		return nil
@@ -74,17 +90,17 @@ func (b *Budget) Open(cut func() bool) *Account {
 	return &Account{budget: b, cut: cut}
 }
 
-// Take takes n bytes, and reports whether there was room for them. It may close stalled connections.
+// Take takes n bytes, and reports whether there was room for them. It may close other connections.
 func (a *Account) Take(n int64) bool { return a.take(n, n) }
 
-// TakeMessage is Take for a whole message. The siblings of an ap key may exceed the budget, and must still be
-// readable. So a message above protocol.MaxMessage needs at most three quarters of the budget to be free. It
-// counts in full, which keeps out a second one.
-func (a *Account) TakeMessage(n int64) bool {
+// Charge returns the bytes to take for a whole message of n bytes. The siblings of an ap key may exceed the
+// budget, and must still be readable. So a message above protocol.MaxMessage counts as at most three quarters of the
+// budget, which keeps out a second one.
+func (a *Account) Charge(n int64) int64 {
 	if a == nil || n <= protocol.MaxMessage {
-		return a.Take(n)
+		return n
 	}
-	return a.take(min(n, a.budget.highWater()), n)
+	return min(n, a.budget.highWater())
 }
 
 // Fits is like Take, but leaves it to the caller to Add the bytes.
@@ -105,7 +121,7 @@ func (a *Account) take(needed, n int64) bool {
 }
 
 // Reserve takes n bytes that the caller can do without, and reports whether it got them. It leaves half of
-// the budget to others, and room for a message of the same size to its own connection. It closes no connection.
+// the budget to others, and half of the share to its own connection. It closes no connection.
 func (a *Account) Reserve(n int64) bool {
 	if a == nil {
 		return true
@@ -113,25 +129,38 @@ func (a *Account) Reserve(n int64) bool {
 	b := a.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	ok := a.held+2*n <= b.share() && b.Used()+n <= b.limit/2
+	ok := a.held+n <= b.share()/2 && b.Used()+n <= b.limit/2
 	if ok {
 		a.add(n)
 	}
 	return ok
 }
 
-// Add counts n bytes that are already in use, also beyond the limit. A negative n releases bytes.
+// Add counts n bytes that are already in use, even beyond the limits. If that exceeds the node's limit by more
+// than half, the connections that hold most are closed. A negative n releases bytes.
 func (a *Account) Add(n int64) {
 	if a == nil || n == 0 {
 		return
 	}
-	a.budget.mu.Lock()
-	defer a.budget.mu.Unlock()
+	b := a.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	a.add(n)
+	if n > 0 {
+		b.reclaim(ceiling(b.limit), func(*Account) bool { return true })
+	}
 }
 
 // Release returns n bytes to the budget.
 func (a *Account) Release(n int64) { a.Add(-n) }
+
+// Moved reports that the connection has sent or received n bytes. It takes no lock.
+func (a *Account) Moved(n int) {
+	if a != nil && a.moved.Add(int64(n)) >= progressBytes {
+		a.moved.Store(0)
+		a.progress.Note()
+	}
+}
 
 // Share returns how many bytes the account may hold.
 func (a *Account) Share() int64 {
@@ -177,7 +206,7 @@ func (a *Account) add(n int64) {
 		return
 	}
 	if a.held == 0 || n < 0 {
-		a.progress = time.Now()
+		a.released = time.Now()
 	}
 	if a.held == 0 {
 		a.budget.holders[a] = struct{}{}
@@ -189,49 +218,55 @@ func (a *Account) add(n int64) {
 	}
 }
 
-// makeRoom reports whether the account may take n more bytes. It closes stalled connections while memory is
-// scarce. The first message of an account may exceed the share.
+func (a *Account) stalled() bool { return a.progress.Idle(a.released) > a.budget.patience }
+
+// makeRoom reports whether the account may take n more bytes. The first message of an account may exceed the share.
 func (a *Account) makeRoom(n int64) bool {
-	b := a.budget
-	overShare := a.held > 0 && a.held+n > b.share()
-	a.outgrown = a.outgrown || overShare || n > b.limit
-	if overShare {
-		if a.alive.Idle(a.progress) > b.patience {
-			a.evict()
-		}
+	b, claim := a.budget, a.held+n
+	if claim > b.limit || (claim > b.share() && a.held > 0) {
+		a.outgrown = true
 		return false
 	}
-	for !a.closed && b.Used()+n > b.highWater() {
-		if !b.evictStalled() {
-			break
+	b.reclaim(b.highWater()-n, (*Account).stalled)
+	if a.closed || b.Used()+n <= b.limit {
+		return !a.closed
+	}
+	// Connections that hold about as much do not displace each other, or under overload no slow transfer would finish.
+	givesWay := func(other *Account) bool { return other.held >= 2*claim }
+	for other := range b.holders {
+		if givesWay(other) {
+			return b.reclaim(ceiling(b.limit)-n, givesWay)
 		}
 	}
-	return !a.closed && b.Used()+n <= b.limit
+	return false
 }
 
-// evictStalled closes the stalled account that holds most, and reports whether there was one. Of accounts
-// that hold about as much, it closes the one that has been stalled longest.
-func (b *Budget) evictStalled() bool {
-	var stalled []*Account
+// reclaim closes eligible connections until at most target bytes are in use, and reports whether it has achieved
+// that. It begins with the connection that holds most. Of those that hold about as much, the oldest goes first.
+func (b *Budget) reclaim(target int64, eligible func(*Account) bool) bool {
+	if b.Used() <= target {
+		return true
+	}
+	var candidates []*Account
 	for a := range b.holders {
-		if a.alive.Idle(a.progress) > b.patience {
-			stalled = append(stalled, a)
+		if eligible(a) {
+			candidates = append(candidates, a)
 		}
 	}
-	slices.SortFunc(stalled, func(x, y *Account) int {
-		return cmp.Or(cmp.Compare(y.held/Small, x.held/Small), x.progress.Compare(y.progress))
+	slices.SortFunc(candidates, func(x, y *Account) int {
+		return cmp.Or(cmp.Compare(y.held/Small, x.held/Small), x.released.Compare(y.released))
 	})
-	return slices.ContainsFunc(stalled, (*Account).evict)
-}
-
-// evict closes a stalled account unless its connection waits for the node, and reports whether it did.
-func (a *Account) evict() bool {
-	if a.cut() {
-		a.close()
-	} else {
-		a.progress = time.Now()
+	for _, a := range candidates {
+		if a.cut() {
+			a.close()
+		} else {
+			a.released = time.Now()
+		}
+		if b.Used() <= target {
+			return true
+		}
 	}
-	return a.closed
+	return false
 }
 
 // Refused returns the error for a request that was not applied, or a read or a watch whose answer was

@@ -1,6 +1,7 @@
 package budget_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -44,47 +45,92 @@ func (n *node) expect(used int64, cut ...string) {
 
 func TestConnectionGetsOnlyItsShare(t *testing.T) {
 	run(t, func(n *node) {
-		a := n.holder("a", 4*mib)
-		if a.Take(1) || a.Reserve(1) {
-			t.Error("a connection gets more than a quarter")
+		a := n.holder("a", 7*mib)
+		if !a.Take(mib) || a.Take(1) || a.Reserve(1) {
+			t.Error("the share of a connection is not half of the budget")
 		}
-		n.expect(4 * mib)
-		time.Sleep(2 * time.Second)
 		n.holder("b", mib)
-		n.expect(5 * mib)
-		if a.Take(1) {
-			t.Error("a stalled connection gets more than a quarter")
-		}
-		a.Release(4 * mib) // has no effect on a closed account
-		n.expect(mib, "a")
+		n.expect(9 * mib)
 	})
 }
 
-func TestFullBudgetRefusesUntilConnectionsAreStalled(t *testing.T) {
+// The budget is full. The connections are named by what they hold, and have not stalled.
+func TestConnectionsThatHoldMostGiveWay(t *testing.T) {
+	for name, c := range map[string]struct {
+		holders []int64 // in MiB
+		asks    []int64 // each on a new connection
+		granted int     // of them
+		used    int64
+		cut     []string
+	}{
+		"equals do not displace each other":      {[]int64{4, 4, 4, 4}, []int64{4}, 0, 16, nil},
+		"nor do those that hold less than twice": {[]int64{5, 5, 5, 1}, []int64{3}, 0, 16, nil},
+		"small ones exceed the limit":            {[]int64{4, 4, 4, 4}, []int64{2, 2, 2, 2}, 4, 24, nil},
+		"then the largest is closed":             {[]int64{5, 7, 4}, []int64{2, 2, 2, 2, 2}, 5, 19, []string{"7"}},
+		"no more are closed than necessary":      {[]int64{8, 8}, []int64{4, 4, 4, 4}, 4, 24, []string{"8"}},
+		"small ones do not displace each other":  {[]int64{8, 8}, []int64{4, 4, 4, 4, 4, 4, 4}, 5, 20, []string{"8", "8"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(n *node) {
+				for _, size := range c.holders {
+					n.holder(fmt.Sprint(size), size*mib)
+				}
+				granted := 0
+				for _, size := range c.asks {
+					if n.holder("new", 0).Take(size * mib) {
+						granted++
+					}
+				}
+				if granted != c.granted {
+					t.Errorf("%d were granted, want %d", granted, c.granted)
+				}
+				n.expect(c.used*mib, c.cut...)
+			})
+		})
+	}
+}
+
+func TestStalledConnectionsGiveWayAndSteadyOnesDoNot(t *testing.T) {
 	run(t, func(n *node) {
-		n.holder("small", mib)
-		reading := n.holder("reading", 4*mib)
-		n.Open(func() bool { return false }).Add(4 * mib) // waits for the node
-		n.holder("large", 4*mib)
-		n.holder("medium", 3*mib)
+		steady, releasing, trickling := n.holder("steady", 3*mib), n.holder("releasing", 3*mib), n.holder("trickling", 4*mib)
+		n.holder("stalled", 3*mib)
+		n.Open(func() bool { return false }).Add(3 * mib) // waits for the node
 		late := n.holder("late", 0)
-		if late.Take(mib) || !late.Scarce() {
+		if late.Take(3*mib) || !late.Scarce() {
 			t.Error("the budget is not full")
 		}
-		n.expect(16 * mib)
-		time.Sleep(2 * time.Second)
-		reading.Release(mib)
-		if !late.Take(2 * mib) {
+		for range 20 {
+			time.Sleep(100 * time.Millisecond)
+			steady.Moved(3200) // 256 kbit/s
+			trickling.Moved(100)
+		}
+		releasing.Release(mib)
+		if !late.Take(3 * mib) {
 			t.Error("stalled connections keep the memory")
 		}
-		n.expect(10*mib, "large", "medium")
+		n.expect(11*mib, "trickling", "stalled")
 	})
 }
 
-func TestReservationsLeaveHalfToOthers(t *testing.T) {
+func TestBytesInUseCloseTheLargestAtTheCeiling(t *testing.T) {
 	run(t, func(n *node) {
-		a := n.holder("a", 4*mib)
-		if !n.holder("b", 0).Reserve(2*mib) || !n.holder("c", 0).Reserve(2*mib) || n.holder("d", 0).Reserve(1) {
+		large, small := n.holder("large", 8*mib), n.holder("small", mib)
+		large.Add(15 * mib)
+		n.expect(24 * mib)
+		small.Add(1)
+		large.Release(8 * mib) // has no effect on a closed account
+		n.expect(mib+1, "large")
+	})
+}
+
+func TestReservationsLeaveRoom(t *testing.T) {
+	run(t, func(n *node) {
+		a := n.holder("a", 0)
+		if !a.Reserve(4*mib) || a.Reserve(1) || !a.Take(4*mib) {
+			t.Error("reservations do not leave half of the share to requests")
+		}
+		a.Release(4 * mib)
+		if !n.holder("b", 0).Reserve(4*mib) || n.holder("c", 0).Reserve(1) {
 			t.Error("reservations do not end at half of the budget")
 		}
 		a.Close()
@@ -92,34 +138,58 @@ func TestReservationsLeaveHalfToOthers(t *testing.T) {
 	})
 }
 
-// A pipeline reserves memory for answers. Its next request would be refused on an idle node.
-func TestReservationsLeaveRoomForTheNextRequest(t *testing.T) {
-	run(t, func(n *node) {
-		a, reserved := n.holder("a", 0), 0
-		for a.Reserve(mib) {
-			reserved++
-		}
-		if reserved != 3 || !a.Take(mib) {
-			t.Errorf("after %d reservations there is no room for a request", reserved)
-		}
-	})
-}
-
 func TestMessagesAboveTheBudgetPassOneAtATime(t *testing.T) {
 	run(t, func(n *node) {
 		n.holder("small", 4*mib)
 		other, first, second := n.holder("other", mib), n.holder("first", 0), n.holder("second", 0)
-		if first.TakeMessage(64 * mib) {
+		size := first.Charge(64 * mib)
+		if first.Take(size) {
 			t.Error("a message passes while more than a quarter is in use")
 		}
 		other.Close()
-		if !first.TakeMessage(64*mib) || second.TakeMessage(64*mib) {
+		if !first.Take(size) || second.Take(size) {
 			t.Error("not exactly one of two messages passes")
 		}
-		n.expect(68 * mib)
-		first.Release(64 * mib)
-		if !second.TakeMessage(64 * mib) {
+		first.Release(size)
+		if !second.Take(size) {
 			t.Error("the second message does not follow the first")
 		}
 	})
+}
+
+func TestBalanceNeverRejectsWhatIsSmall(t *testing.T) {
+	run(t, func(n *node) {
+		for range 16 {
+			n.holder("other", mib)
+		}
+		b := budget.Balance{Account: n.holder("b", 0)}
+		if !b.Take(budget.Small) || b.Take(mib) {
+			t.Error("a connection does not get exactly its free bytes")
+		}
+		n.expect(16 * mib)
+		if !b.Take(budget.SmallMessage) {
+			t.Error("a small message is rejected")
+		}
+		n.expect(16*mib + budget.SmallMessage)
+		b.Add(-budget.Small - budget.SmallMessage)
+		n.expect(16 * mib)
+	})
+}
+
+func TestSlotsBeyondTheLimitGoToConnectionsWithFew(t *testing.T) {
+	for _, c := range []struct {
+		used, held, limit int64
+		want              bool
+	}{
+		{8192, 8192, 8192, true},
+		{8193, 17, 8192, false},
+		{8193, 16, 8192, true},
+		{12288, 1, 8192, true},
+		{12289, 1, 8192, false},
+		{101, 1, 100, false}, // a low limit is exact
+	} {
+		if got := budget.Admits(c.used, c.held, c.limit); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
 }

@@ -20,12 +20,18 @@ func classSize(class int) int {
 	return 1<<class + 8<<10
 }
 
-// Get returns a buffer with the length.
-func (p *bufferPool) Get(length int) *[]byte {
+// classOf returns the smallest class whose buffers have room for length bytes.
+func classOf(length int) int {
 	class := bits.Len(uint(max(length, 1) - 1))
 	if class > 0 && length <= classSize(class-1) {
 		class--
 	}
+	return class
+}
+
+// Get returns a buffer with the length.
+func (p *bufferPool) Get(length int) *[]byte {
+	class := classOf(length)
 	if b, ok := p[class].Get().(*[]byte); ok {
 		*b = (*b)[:length]
 		return b

@@ -187,6 +187,9 @@ type Frame struct {
 	buffer mem.Buffer // that body lies in
 }
 
+// Len returns the size of the contents of a frame that was neither opened nor freed.
+func (f *Frame) Len() int { return len(f.body) }
+
 // Open decodes the contents of the frame and frees it.
 func (f *Frame) Open(m Message) error {
 	defer f.Free()
@@ -313,9 +316,6 @@ func EncodePlain(m Message) (Encoded, bool) {
 	return Encoded{b}, true
 }
 
-// Cap returns the size of the buffer.
-func (e Encoded) Cap() int { return cap(*e.buffer) }
-
 // Free frees an answer that was not sent.
 func (e Encoded) Free() { buffers.Put(e.buffer) }
 
@@ -339,6 +339,21 @@ func (Codec) Marshal(v any) (mem.BufferSlice, error) {
 		return marshalProto(m)
 	}
 	return nil, fmt.Errorf("%T is not a protobuf message", v)
+}
+
+// EncodedSize returns about how much memory the result of Codec.Marshal takes.
+func EncodedSize(v any) (size int) {
+	switch m := v.(type) {
+	case Batch:
+		for i := range m {
+			size += m[i].Len()
+		}
+	case Encoded:
+		return cap(*m.buffer)
+	case proto.Message:
+		size = proto.Size(m)
+	}
+	return classSize(classOf(size))
 }
 
 // marshalProto encodes a generated message, into a buffer of the pool if it is large.

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/link"
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/sys/oserr"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
@@ -23,13 +23,14 @@ import (
 
 // Limits of the HTTP server. Clients that send or read slowly must not keep others out.
 const (
-	httpConns  = 64               // open at a time, unless HTTP.Conns is set; a new one then replaces the one that has been silent longest
-	httpHeader = 16 << 10         // bytes, unless HTTP.Header is set
-	httpHead   = 5 * time.Second  // for a request to arrive, except for a body that a Transfer reads
-	httpAnswer = 15 * time.Second // for a response that no Transfer writes
-	httpIdle   = 30 * time.Second // of a connection between two requests
-	httpSpare  = httpAnswer       // of silence, in which a connection is not closed for another
-	httpEnd    = time.Second      // for answers on their way, when the door is closed
+	httpConns   = 64                     // open at a time, unless HTTP.Conns is set; a new one then replaces the one that has been silent longest
+	httpHeader  = 16 << 10               // bytes, unless HTTP.Header is set
+	httpHead    = 5 * time.Second        // for a request to arrive, except for a body that a Transfer reads
+	httpAnswer  = 15 * time.Second       // for a response that no Transfer writes
+	httpIdle    = 30 * time.Second       // of a connection between two requests
+	httpSpare   = httpAnswer             // of silence, in which a connection is not closed for another
+	acceptPause = 100 * time.Millisecond // after running out of files
+	httpEnd     = time.Second            // for answers on their way, when the door is closed
 )
 
 // HTTP is the HTTP server of a node.
@@ -45,6 +46,8 @@ type HTTP struct {
 	Conns, Header int
 	// Budget, if set before Serve, limits the connections together with those of other servers.
 	Budget *link.ConnBudget
+	// Memory, if set before Serve, limits what the handlers take for their transfers: see Conn.
+	Memory *budget.Budget
 
 	l     net.Listener
 	limit string
@@ -107,14 +110,6 @@ func (w withoutHandshakes) Write(line []byte) (int, error) {
 	return w.Writer.Write(line)
 }
 
-type connKey struct{}
-
-// ConnOf returns the connection of a request that HTTP.Serve has received, or nil.
-func ConnOf(ctx context.Context) net.Conn {
-	conn, _ := ctx.Value(connKey{}).(net.Conn)
-	return conn
-}
-
 // borrowed is a listener that ignores Close.
 type borrowed struct{ *net.TCPListener }
 
@@ -126,10 +121,16 @@ type limited struct {
 	conns link.ConnLimit
 }
 
-// Accept returns the next connection, and closes others to make room for it.
+// Accept returns the next connection, and closes others to make room for it. It waits while the process may open
+// no more files.
 func (l *limited) Accept() (net.Conn, error) {
 	for {
 		raw, err := l.Listener.Accept()
+		if oserr.TooManyFiles(err) {
+			l.conns.Reached("files", l.Addr().String())
+			<-time.After(acceptPause)
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -159,7 +160,7 @@ func (h *HTTP) Serve(ctx context.Context, handler http.Handler, failures *log.Lo
 		ErrorLog: log.New(withoutHandshakes{failures.Writer()}, "", 0), MaxHeaderBytes: cmp.Or(h.Header, httpHeader),
 		ReadHeaderTimeout: httpHead, ReadTimeout: httpHead, WriteTimeout: httpAnswer, IdleTimeout: httpIdle,
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
-			return protocol.WithHost(context.WithValue(ctx, connKey{}, conn), conn.RemoteAddr())
+			return WithConn(ctx, conn, h.Memory)
 		},
 	}
 	ended := make(chan struct{})

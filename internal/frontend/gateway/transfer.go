@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/sys/stall"
@@ -28,9 +27,9 @@ var ErrSlowBody = &store.Error{Code: store.Unavailable, Msg: "the request body a
 // both may take as long as they make progress. The time in between is not limited.
 type Transfer struct {
 	http.ResponseWriter
-	in                          stall.Reader
-	out                         stall.Writer
-	readDeadline, writeDeadline abortable
+	Conn *Conn
+	in   stall.Reader
+	out  stall.Writer
 }
 
 // TransferOf returns the Transfer of a request, which may be w itself.
@@ -39,10 +38,10 @@ func TransferOf(w http.ResponseWriter, r *http.Request) *Transfer {
 		t.in.From = r.Body // an outer handler may have limited it
 		return t
 	}
-	t, c := &Transfer{ResponseWriter: w}, http.NewResponseController(w)
-	t.readDeadline.apply, t.writeDeadline.apply = c.SetReadDeadline, c.SetWriteDeadline
-	t.in = stall.Reader{From: r.Body, SetDeadline: t.readDeadline.set, Limit: requestLimit}
-	t.out = stall.Writer{To: w, SetDeadline: t.writeDeadline.set, Limit: ResponseLimit}
+	t, c := &Transfer{ResponseWriter: w, Conn: connOf(r.Context())}, http.NewResponseController(w)
+	moved := t.Conn.balance.Account.Moved
+	t.in = stall.Reader{From: r.Body, SetDeadline: c.SetReadDeadline, Limit: requestLimit, Moved: moved}
+	t.out = stall.Writer{To: w, SetDeadline: c.SetWriteDeadline, Limit: ResponseLimit, Moved: moved}
 	if r.ProtoMajor > 1 { // HTTP/2 resets a stream at its deadline, even if nothing is being written
 		_ = c.SetWriteDeadline(time.Time{})
 	}
@@ -50,9 +49,11 @@ func TransferOf(w http.ResponseWriter, r *http.Request) *Transfer {
 }
 
 func (t *Transfer) Read(b []byte) (int, error) {
+	t.Conn.transfers.Add(1)
+	defer t.Conn.transfers.Add(-1)
 	n, err := t.in.Read(b)
 	if err == io.EOF {
-		_ = t.readDeadline.apply(time.Time{}) // the server would cancel the request at the deadline
+		_ = t.in.SetDeadline(time.Time{}) // the server would cancel the request at the deadline
 	} else if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = ErrSlowBody
 	}
@@ -61,36 +62,15 @@ func (t *Transfer) Read(b []byte) (int, error) {
 
 // WriteHeader renews the deadline, because the response may have no body.
 func (t *Transfer) WriteHeader(status int) {
-	_ = t.writeDeadline.set(time.Now().Add(ResponseLimit.Silence))
+	_ = t.out.SetDeadline(time.Now().Add(ResponseLimit.Silence))
 	t.ResponseWriter.WriteHeader(status)
 }
 
-func (t *Transfer) Write(b []byte) (int, error) { return t.out.Write(b) }
+func (t *Transfer) Write(b []byte) (int, error) {
+	t.Conn.transfers.Add(1)
+	defer t.Conn.transfers.Add(-1)
+	return t.out.Write(b)
+}
 
 // Unwrap supports http.ResponseController.
 func (t *Transfer) Unwrap() http.ResponseWriter { return t.ResponseWriter }
-
-// AbortRead makes current and later reads fail. Any goroutine may call it.
-func (t *Transfer) AbortRead() { t.readDeadline.abort() }
-
-// AbortWrite is AbortRead for writes.
-func (t *Transfer) AbortWrite() { t.writeDeadline.abort() }
-
-// abortable is a deadline that stays in the past after abort.
-type abortable struct {
-	apply   func(time.Time) error
-	aborted atomic.Bool
-}
-
-func (d *abortable) set(at time.Time) error {
-	err := d.apply(at)
-	if d.aborted.Load() {
-		d.abort()
-	}
-	return err
-}
-
-func (d *abortable) abort() {
-	d.aborted.Store(true)
-	_ = d.apply(time.Unix(1, 0)) // the connection may be closed
-}

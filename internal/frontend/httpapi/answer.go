@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/budget"
-	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -183,20 +182,13 @@ func (c *call) describeKey(r *replies.Reply) {
 	}
 }
 
-// send sends an answer, or a problem if there is no capacity for it. The answer is cut off if the client does
+// send sends an answer, or a problem if there is no memory for it. The answer is cut off if the client does
 // not read it.
 func (c *call) send(status int, kind string, body []byte) {
-	account, ok := c.hold(int64(len(body)), c.w.AbortWrite)
-	defer account.Close()
-	var err error
+	held, ok := c.w.Conn.Take(int64(len(body)))
+	defer c.w.Conn.Release(held)
 	if !ok {
-		err = budget.Dropped(c.isRead())
-	} else if c.Method == http.MethodGet && status == http.StatusOK {
-		var done func()
-		done, err = account.Respond(c.Context(), gateway.ConnOf(c.Context()), len(body), c.timeout)
-		defer done()
-	}
-	if err != nil {
+		err := budget.Dropped(c.isRead())
 		c.w.Header().Del("ETag")
 		c.w.Header().Del("Kv-Context")
 		c.problem(statusOf(err), nil, err)

@@ -2,6 +2,8 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -12,6 +14,7 @@ import (
 	"reflect"
 	"regexp"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -21,28 +24,32 @@ import (
 )
 
 const (
-	maxJSON      = 2 * store.MaxRequest
-	maxDiscarded = 16 << 20 // bytes of a body that is not used
+	maxJSON = 2 * store.MaxRequest
+	// A body that is not used is read up to maxDiscarded bytes, and for discardTime. That is enough for the largest
+	// value at 256 kbit/s.
+	maxDiscarded = 16 << 20
+	discardTime  = time.Minute
+	// memoryWait is how long a body waits for memory, unless the request has a timeout.
+	memoryWait = 30 * time.Second
 )
 
 // body returns the body of the request, which has up to limit bytes.
 func (c *call) body(limit int64) ([]byte, error) {
+	size := limit + 1 // with one byte more, the last read finds the end of the body
+	if c.ContentLength >= 0 {
+		size = min(size, c.ContentLength+1)
+	}
 	var body bytes.Buffer
-	_, err := io.CopyN(&body, c.w, budget.Small)
-	if err == nil {
-		size := limit
-		if c.ContentLength >= 0 {
-			size = min(limit, c.ContentLength)
-		}
-		account, ok := c.hold(size, c.w.AbortRead)
-		if !ok {
-			return nil, budget.Refused()
-		}
-		_, err = io.Copy(&body, io.LimitReader(c.w, limit+1-budget.Small))
-		account.Close()
+	// A body of unknown length is usually small, so the rest is charged only when its start has arrived.
+	start := min(size, budget.Small)
+	err := c.readPart(&body, start)
+	if err == nil && size > start {
+		err = c.readPart(&body, size-start)
 	}
 	switch {
-	case err != nil && !errors.Is(err, io.EOF): // io.EOF: the body is small
+	case errors.Is(err, store.Overloaded):
+		return nil, err
+	case err != nil && !errors.Is(err, io.EOF):
 		c.Body = http.NoBody // nothing more will arrive
 		if errors.Is(err, gateway.ErrSlowBody) {
 			return nil, err
@@ -54,13 +61,39 @@ func (c *call) body(limit int64) ([]byte, error) {
 	return body.Bytes(), nil
 }
 
+// readPart reads the next n bytes of the body. It takes memory for them until the handler returns.
+func (c *call) readPart(body *bytes.Buffer, n int64) error {
+	held, ok := c.w.Conn.Take(n)
+	if !ok {
+		ctx, cancel := context.WithTimeout(c.Context(), cmp.Or(c.timeout, memoryWait))
+		defer cancel()
+		held, ok = c.w.Conn.Await(ctx, n)
+	}
+	if !ok {
+		return budget.Refused()
+	}
+	c.held += held
+	if c.ContentLength >= 0 {
+		body.Grow(int(n) + bytes.MinRead) // otherwise it would take up to twice as much
+	}
+	_, err := io.CopyN(body, c.w, n)
+	return err
+}
+
 // discardBody reads the rest of the body. Many clients read an answer only after they have sent
 // everything. If the server closed the connection before that, they would not see the answer.
 func (c *call) discardBody() {
-	if c.Body == http.NoBody || c.Header.Get("Expect") != "" { // such a client sends no body after a refusal
+	// With Expect, a client sends no body after a refusal. HTTP/2 resets the stream, and keeps the connection.
+	if c.Body == http.NoBody || c.Header.Get("Expect") != "" || c.ProtoMajor > 1 {
 		return
 	}
-	_, _ = io.CopyN(io.Discard, c.w, maxDiscarded) // the answer is sent in any case
+	const step = 16 << 10
+	for n, end := 0, time.Now().Add(discardTime); n < maxDiscarded && time.Now().Before(end); n += step {
+		if _, err := io.CopyN(io.Discard, c.w, step); err != nil {
+			return
+		}
+	}
+	c.w.Header().Set("Connection", "close") // or the server would go on reading
 }
 
 // Escapes in JSON: those that are complete, and halves of characters that need two.

@@ -145,8 +145,8 @@ func (s *eventStream) flush() bool {
 	if s.out.Len() == 0 {
 		return true
 	}
-	account, ok := s.hold(int64(s.out.Len()), s.w.AbortWrite)
-	defer account.Close()
+	held, ok := s.w.Conn.Take(int64(s.out.Len()))
+	defer s.w.Conn.Release(held)
 	if !ok {
 		s.out = bytes.Buffer{}
 		s.writeProblem(budget.Refused())

@@ -15,10 +15,10 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/store"
@@ -29,6 +29,9 @@ import (
 const (
 	maxRequests    = 512
 	defaultWatches = 1024
+	// maxTransfers is how many requests besides watches may be open, including those that arrive or are answered.
+	// Only HTTP/2 has more requests than connections.
+	maxTransfers = 4096
 )
 
 // Document is the OpenAPI document of the API.
@@ -47,8 +50,6 @@ type Config struct {
 	Hosts gateway.Hosts
 	// Watches limits the open watches, together with the requests that wait for a lock; 1024 if zero.
 	Watches int
-	// Memory, if set, limits large requests that arrive and large answers that are sent.
-	Memory *budget.Budget
 	// Failed, if set, is called with the error of each request that fails.
 	Failed func(error)
 }
@@ -57,17 +58,21 @@ type Config struct {
 type API struct {
 	cfg      Config
 	crossing *http.CrossOriginProtection
-	requests slots
-	watches  slots
+	open     *slots
+	requests *slots
+	watches  *slots
 	callers  callers
 }
 
 // New returns the API of a node.
 func New(cfg Config) *API {
+	watches := int64(cmp.Or(cfg.Watches, defaultWatches))
 	return &API{
 		cfg: cfg, crossing: http.NewCrossOriginProtection(),
-		requests: slots{make(chan struct{}, maxRequests), "requests are in progress"},
-		watches:  slots{make(chan struct{}, cmp.Or(cfg.Watches, defaultWatches)), "watches are open or requests wait for locks"},
+		open:     &slots{limit: watches + maxTransfers, what: "requests are open", held: func(c *gateway.Conn) *atomic.Int64 { return &c.Open }},
+		requests: &slots{limit: maxRequests, what: "requests are in progress", held: func(c *gateway.Conn) *atomic.Int64 { return &c.Working }},
+		// Each watch takes a connection, and other requests need the remaining ones. So nobody may exceed this limit.
+		watches: &slots{limit: watches, what: "watches are open or requests wait for locks"},
 	}
 }
 
@@ -84,7 +89,8 @@ type call struct {
 	timeout       time.Duration // of Kv-Timeout, or 0
 	conditions    conditions
 	version       version // of the key, as the answer shows it
-	occupied      []slots
+	occupied      []*slots
+	held          int64 // bytes of the body that are charged to the connection
 }
 
 // handler serves a method of a route. It returns a value for a JSON answer, a verbatim, or nil if it has
@@ -135,6 +141,11 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
 	w.Header().Set("Cache-Control", "no-store")
 	c := &call{Request: r, w: gateway.TransferOf(w, r), api: a}
+	if err := a.open.take(c.w.Conn); err != nil {
+		c.answer(nil, err)
+		return
+	}
+	defer a.open.release(c.w.Conn)
 	if err := c.enter(); err != nil {
 		c.answer(nil, err)
 		return
@@ -155,16 +166,17 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// serve reads the headers and calls the handler. It frees the slots that the handler has occupied, so that they
-// are not held while the answer is sent.
+// serve reads the headers and calls the handler. It frees the slots and the memory that the handler has taken, so that
+// they are not held while the answer is sent.
 func (c *call) serve(route string, handle handler) (any, error) {
 	if err := c.prepare(route); err != nil {
 		return nil, err
 	}
 	defer func() {
 		for _, s := range c.occupied {
-			<-s.taken
+			s.release(c.w.Conn)
 		}
+		c.w.Conn.Release(c.held)
 	}()
 	return handle(c)
 }
@@ -204,35 +216,43 @@ func (c *call) token() (string, error) {
 	return strings.TrimSpace(token), nil
 }
 
-// hold takes memory for a transfer of size bytes, and reports whether there was room. The caller closes the
-// account, which is nil for a small transfer. The budget calls abort if it needs the memory back.
-func (c *call) hold(size int64, abort func()) (*budget.Account, bool) {
-	if size <= admission.Small {
-		return nil, true
-	}
-	account := c.api.cfg.Memory.Open(func() bool {
-		abort()
-		return true
-	})
-	return account, size <= budget.Small || account.TakeMessage(size)
-}
-
 // slots limits how many of something there are at a time.
 type slots struct {
-	taken chan struct{}
+	used  atomic.Int64
+	limit int64
 	what  string
+	// held returns the number of slots of a connection. If it is nil, the limit is the same for all.
+	held func(*gateway.Conn) *atomic.Int64
 }
 
-// occupy takes a slot until the handler returns. It returns Overloaded if there is none.
-func (c *call) occupy(s slots) error {
-	select {
-	case s.taken <- struct{}{}:
-		c.occupied = append(c.occupied, s)
-		return nil
-	default:
-		return &store.Error{
-			Code: store.Overloaded, Msg: fmt.Sprintf("%d %s, which is the limit", cap(s.taken), s.what),
-			Try: "another node, or again in a moment", RetryAfter: retryAfter,
-		}
+// count adds n slots of a connection, and reports whether they are within the limit.
+func (s *slots) count(conn *gateway.Conn, n int64) bool {
+	used := s.used.Add(n)
+	if s.held == nil {
+		return used <= s.limit
 	}
+	return budget.Admits(used, s.held(conn).Add(n), s.limit)
+}
+
+// take takes a slot, or returns Overloaded.
+func (s *slots) take(conn *gateway.Conn) error {
+	if s.count(conn, 1) {
+		return nil
+	}
+	s.release(conn)
+	return &store.Error{
+		Code: store.Overloaded, Msg: fmt.Sprintf("%d %s, which is the limit", s.limit, s.what),
+		Try: "another node, or again in a moment", RetryAfter: retryAfter,
+	}
+}
+
+func (s *slots) release(conn *gateway.Conn) { s.count(conn, -1) }
+
+// occupy takes a slot until the handler returns.
+func (c *call) occupy(s *slots) error {
+	err := s.take(c.w.Conn)
+	if err == nil {
+		c.occupied = append(c.occupied, s)
+	}
+	return err
 }

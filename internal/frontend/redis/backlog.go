@@ -102,7 +102,7 @@ func (b *backlog) readAhead(blocked func() time.Duration) (again bool) {
 
 // reserve takes the memory for another chunk.
 func (b *backlog) reserve() bool {
-	share := b.memory.Share()
+	share := b.memory.Share() / 2 // Reserve gives no more
 	return int64(len(b.chunks))*bulkStep < max(share/2, share-backlogRoom) && b.memory.Reserve(bulkStep)
 }
 

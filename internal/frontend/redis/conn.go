@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/sys/stall"
@@ -22,6 +21,9 @@ import (
 
 // maxPipeline is how many commands of a connection may be in progress.
 const maxPipeline = 128
+
+// silenceLimit is how long a connection may transfer nothing in the middle of a large command.
+const silenceLimit = 30 * time.Second
 
 // conn is a connection. Its fields belong to the goroutine that reads commands, except where they are
 // shared with the one that writes the answers of a pipeline.
@@ -36,8 +38,10 @@ type conn struct {
 	blocked *time.Timer // reads ahead if a write takes long
 	buffer  []byte      // for the answers of commands outside of a pipeline
 
-	memory  *budget.Account
-	writing atomic.Int64 // when the write in progress began, as the time since opened plus 1; 0 without one
+	memory   *budget.Account
+	writing  atomic.Int64   // when the write in progress began, as the time since opened plus 1; 0 without one
+	reading  atomic.Bool    // it waits for the next bytes of the client
+	progress stall.Progress // of the large command that is being read
 
 	pipeline pipeline
 	state
@@ -84,8 +88,10 @@ func newConn(s *Server, raw net.Conn) *conn {
 	c.backlog = newBacklog(raw, c.memory)
 	c.blocked = time.AfterFunc(time.Hour, c.readAhead)
 	c.blocked.Stop()
-	c.out = bufio.NewWriterSize(&stall.Writer{To: sink{c}, SetDeadline: raw.SetWriteDeadline, Limit: gateway.ResponseLimit}, 16<<10)
+	c.out = bufio.NewWriterSize(&stall.Writer{To: sink{c}, SetDeadline: raw.SetWriteDeadline, Limit: gateway.ResponseLimit, Moved: c.moved}, 16<<10)
 	c.in = &reader{in: bufio.NewReaderSize(source{c}, 16<<10), memory: c.memory}
+	c.in.silence = c.progress.AfterFunc(silenceLimit, func() { _ = raw.Close() })
+	c.in.silence.Stop()
 	c.in.identified.Store(!s.cfg.Tokens)
 	return c
 }
@@ -99,7 +105,11 @@ func (s source) Read(b []byte) (int, error) {
 			return 0, err
 		}
 	}
-	return s.backlog.Read(b)
+	s.reading.Store(true)
+	n, err := s.backlog.Read(b)
+	s.reading.Store(false)
+	s.moved(n)
+	return n, err
 }
 
 // sink writes to the connection, and reads ahead while that blocks.
@@ -128,10 +138,19 @@ func (c *conn) readAhead() {
 	}
 }
 
-// cut closes the connection if it waits for the client to read an answer, or to send the rest of a large
-// command. It reports whether it has done so.
+// moved notes that n bytes were read or written.
+func (c *conn) moved(n int) {
+	c.memory.Moved(n)
+	if c.in.large.Load() {
+		c.progress.Note()
+	}
+}
+
+// cut closes the connection if it waits for the client: to read an answer, to send the rest of a large command, or to
+// go on with a transaction. It reports whether it has done so.
 func (c *conn) cut() bool {
-	if c.writing.Load() == 0 && c.in.held.Load() == 0 {
+	idle := c.reading.Load() && c.pipeline.length.Load() == 0
+	if !idle && c.writing.Load() == 0 && !c.in.large.Load() {
 		return false
 	}
 	go func() { _ = c.raw.Close() }() // may block with TLS
@@ -194,9 +213,8 @@ func (c *conn) handle(ctx context.Context, args [][]byte) {
 func (c *conn) answer(k *call, run func(*call)) {
 	k.out = answer{b: c.buffer[:0], resp3: c.resp3}
 	run(k)
-	if cap(k.out.b) > bulkStep || len(k.out.b) > admission.Small { // the client may not read it for long
-		done := c.hold(k, int64((cap(k.out.b)-1)/bulkStep*bulkStep)) // the first step is free
-		defer func() { _ = c.out.Flush(); done() }()                 // the next Flush returns the error again
+	if cap(k.out.b) > bulkStep { // the client may not read it for long
+		c.hold(k, int64((cap(k.out.b)-1)/bulkStep*bulkStep)) // the first step is free
 	}
 	_, _ = c.out.Write(k.out.b) // Flush returns its error
 	c.memory.Release(k.reserved)
@@ -205,19 +223,14 @@ func (c *conn) answer(k *call, run func(*call)) {
 	}
 }
 
-// hold takes memory for a large answer and lets that of a read wait for the link, or replaces the answer by an error.
-func (c *conn) hold(k *call, size int64) (done func()) {
-	done, err := func() {}, error(budget.Dropped(!k.write))
-	if size == 0 || c.memory.Take(size) {
-		if k.reserved, err = k.reserved+size, nil; !k.write {
-			done, err = c.memory.Respond(k.ctx, c.raw, len(k.out.b), 0)
-		}
+// hold takes memory for a large answer, or replaces the answer by an error.
+func (c *conn) hold(k *call, size int64) {
+	if c.memory.Take(size) {
+		k.reserved += size
+		return
 	}
-	if err != nil {
-		k.out.b = nil
-		k.fail(err)
-	}
-	return done
+	k.out.b = nil
+	k.fail(budget.Dropped(!k.write))
 }
 
 // join starts a command beside those of the pipeline. It waits for them if they have a key in common, and

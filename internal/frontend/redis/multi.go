@@ -40,7 +40,6 @@ func (t *transaction) held() int64 { return max(0, t.bytes-bulkStep) }
 
 // add queues a command.
 func (t *transaction) add(k *call) error {
-	const argumentBytes = 32 // besides its text
 	size := int64(0)
 	for _, arg := range k.args {
 		size += int64(len(arg)) + argumentBytes

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/budget"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -46,7 +47,14 @@ type reader struct {
 
 	memory *budget.Account // of the connection
 	held   atomic.Int64    // bytes in it for the command that is being read
+
+	// large is set, and silence runs, while a command of more than bulkStep bytes is being read.
+	large   atomic.Bool
+	silence *stall.Timer
 }
+
+// argumentBytes is the memory of an argument besides its text.
+const argumentBytes = 32
 
 // reserve takes memory for a command whose arguments have this size together.
 func (r *reader) reserve(size int) error {
@@ -132,15 +140,20 @@ func (r *reader) array(number []byte) ([][]byte, error) {
 		return nil, nil
 	}
 	args, size, large := make([][]byte, 0, min(count, 64)), 0, error(nil)
+	defer r.endLarge()
 	for range count {
 		length, err := r.bulkLength()
 		if err != nil {
 			return nil, err
 		}
 		size += length
+		memory := size + len(args)*argumentBytes
+		if memory > bulkStep && !r.large.Swap(true) {
+			r.silence.Reset()
+		}
 		if large == nil {
 			if large = tooLarge(count, length, size); large == nil {
-				large = r.reserve(size)
+				large = r.reserve(memory)
 			}
 		}
 		if large != nil {
@@ -157,6 +170,13 @@ func (r *reader) array(number []byte) ([][]byte, error) {
 		args = append(args, arg)
 	}
 	return args, large
+}
+
+func (r *reader) endLarge() {
+	if r.large.Load() {
+		r.large.Store(false)
+		r.silence.Stop()
+	}
 }
 
 // tooLarge returns an error for a command that no keyspace can take.

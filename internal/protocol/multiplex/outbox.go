@@ -93,7 +93,7 @@ func (o *outbox) limit() int {
 	if o.account.Scarce() {
 		return minUnsent
 	}
-	return int(min(maxUnsent, o.account.Share()/2)) // so that requests wait before answers are dropped
+	return int(min(maxUnsent, o.account.Share()/4)) // so that requests wait before answers are dropped
 }
 
 // reserve counts a large answer before it is pushed, and reports whether there was memory for it. Checking

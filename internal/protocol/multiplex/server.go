@@ -54,6 +54,7 @@ type Incoming struct {
 	Key     uint64           // set by Open for requests that wait for different things: see Together
 	answer  message
 	slot    bool
+	charged int64 // bytes of a large request, which the account holds until it is served
 }
 
 // server serves the requests of one stream. Its receiver is a worker, too.
@@ -76,7 +77,7 @@ type server struct {
 // done. It ends when receiving fails, and returns why. After io.EOF all requests are still answered;
 // after other errors their contexts end. Serve returns when all of them have been served.
 //
-// Answers that wait to be sent count in the account, which may be nil.
+// Large requests that wait to be served, and answers that wait to be sent, count in the account, which may be nil.
 func Serve(ctx context.Context, t Transport, h Handler, limit int, account *budget.Account) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -147,6 +148,10 @@ func (s *server) dispatch(w *worker, in protocol.Frames) error {
 		}
 		if err := s.admit(r); err != nil {
 			return err
+		}
+		if size := r.Frame.Len(); size > budget.Small {
+			r.charged = int64(size)
+			s.account.Add(r.charged)
 		}
 		if place == Alone {
 			s.serve([]*Incoming{r})
@@ -253,7 +258,9 @@ func (s *server) answer(r *Incoming) {
 		r.Frame.Free()
 		r.answer.ID = r.Frame.ID
 	}()
-	if err := s.awaitRoom(r.Context); err != nil {
+	err := s.awaitRoom(r.Context)
+	s.account.Release(r.charged)
+	if err != nil {
 		r.answer.Sealed = s.handler.Fail(r, err)
 		return
 	}

@@ -90,8 +90,9 @@ type Config struct {
 const (
 	defaultBuffers    = 512 << 20
 	defaultMemoryLogs = 256 << 20
+	defaultCalls      = 1 << 15
 	// stallTime is how long a connection may hold buffers without progress while others need them.
-	stallTime = time.Second
+	stallTime = 5 * time.Second
 )
 
 // Network is where the node listens and how it reaches others.
@@ -187,6 +188,7 @@ func (c Config) withDefaults() Config {
 	c.Network.Buffers = cmp.Or(c.Network.Buffers, share.buffers, defaultBuffers)
 	c.Limits.WriteBytes = cmp.Or(c.Limits.WriteBytes, share.writes)
 	c.Limits.Requests = cmp.Or(c.Limits.Requests, maxRequests)
+	c.Limits.Calls = cmp.Or(c.Limits.Calls, share.calls, defaultCalls)
 	if c.Network.DialSeed == nil {
 		c.Network.DialSeed = netdial.Default.Connect
 	}

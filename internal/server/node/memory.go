@@ -20,7 +20,8 @@ type shares struct {
 	recent   int64 // the indexes and caches of keys, of all groups together
 	logs     int64 // the logs of all groups with durability memory
 	writes   int64 // large writes in progress, and so the queues of all groups together
-	buffers  int64 // large requests that arrive at the frontends, and unread answers
+	buffers  int64 // requests that arrive, and unread responses
+	calls    int   // the number of open gRPC calls, of which each has a goroutine
 }
 
 // divide returns the shares of so many bytes of memory, or zeros for 0.
@@ -38,6 +39,7 @@ func divide(memory int64) shares {
 		logs:     rest / 8,
 		writes:   rest / 8,
 		buffers:  min(rest/4, defaultBuffers),
+		calls:    int(min(memory/(64<<10), defaultCalls)),
 	}
 }
 

@@ -252,7 +252,7 @@ func TestUnreadCallsAndWatchesCountUntilTheyEnd(t *testing.T) {
 // No large answer fits into the budget.
 func TestDroppedAnswerDoesNotDenyTheWrite(t *testing.T) {
 	cfg := node.Config{Node: "n1", Data: "/n1", Timing: node.Classroom, Storage: node.Storage{FS: vfs.NewMem()}}
-	cfg.Network = node.Network{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", API: "127.0.0.1:0", Redis: "127.0.0.1:0", Buffers: 1}
+	cfg.Network = node.Network{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", API: "127.0.0.1:0", Redis: "127.0.0.1:0", Buffers: 1 << 18}
 	n, stop := startReady(t, cfg)
 	c := &secured{t: t, nodes: map[string]*node.Node{"n1": n}}
 	t.Cleanup(func() { must(t, stop()) })
@@ -264,7 +264,12 @@ func TestDroppedAnswerDoesNotDenyTheWrite(t *testing.T) {
 	ctx := t.Context()
 	_, err = kvpb.NewAdminClient(cc).CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})
 	must(t, err)
-	putLarge(t, c.client(client.Config{Timeout: time.Minute}).Keyspace("orders"))
+	redis, part := c.redisClient("n1"), strings.Repeat("x", 50_000)
+	for range 20 { // no large request fits either
+		if got := redis("APPEND k " + part); got[0] != ':' {
+			t.Fatal(got)
+		}
+	}
 
 	read, err := kvpb.NewKVClient(cc).Read(ctx, getLarge)
 	must(t, err)
@@ -289,7 +294,6 @@ func TestDroppedAnswerDoesNotDenyTheWrite(t *testing.T) {
 		t.Errorf("a transaction over HTTP is answered %.200s", body)
 	}
 
-	redis := c.redisClient("n1")
 	for _, step := range [][2]string{{"GET k", "-TRYAGAIN "}, {"GETDEL k", "-UNKNOWN "}, {"EXISTS k", ":0"}, {"EXISTS grpc http", ":2"}} {
 		if got := redis(step[0]); !strings.HasPrefix(got, step[1]) {
 			t.Errorf("%s: got %.200s, want %s", step[0], got, step[1])

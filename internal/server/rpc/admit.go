@@ -12,6 +12,7 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 
 	"github.com/dialkv/dialkv/internal/admission"
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -27,8 +28,11 @@ import (
 // the cluster together, are always admitted.
 type Limits struct {
 	// Requests may be in progress at a time, including those that wait for a disk or a majority; 0
-	// is no limit. A node that becomes slower reaches it sooner.
+	// is no limit. A node that becomes slower reaches it sooner. Connections with few requests may exceed it:
+	// see budget.Admits.
 	Requests int
+	// Calls is the same for open gRPC calls of any kind, from their first frame to their last.
+	Calls int
 	// Rate is how many requests may arrive in a second from one host, as link.Caller identifies it;
 	// 0 is no limit. They may all arrive at once.
 	Rate int
@@ -94,7 +98,11 @@ func (a *limiter) of(caller string) *rate.Limiter {
 // overdue returns the limit that the request exceeds, or "". busy is how many are in progress,
 // including this one. last is set for requests that may use half of a limit.
 func (a *limiter) overdue(ctx context.Context, busy int64, last bool) Limit {
-	if most := int64(a.Requests); most > 0 && (busy > most || last && busy > (most+1)/2) {
+	most := int64(a.Requests)
+	if last {
+		most = (most + 1) / 2
+	}
+	if most > 0 && busy > most && !budget.Admits(busy, requestsOf(ctx), most) {
 		return ByRequests
 	}
 	if a.Rate == 0 {

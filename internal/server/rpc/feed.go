@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/internal/server/rpc/internal/meter"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -70,14 +71,10 @@ type feedRequest struct {
 
 // serve sends changes until an error.
 func (f *feedServer) serve(ctx context.Context, watches []*kvpb.FeedWatch) error {
-	defer f.kv.feeds.Add(-1)
-	if f.kv.feeds.Add(1) > maxWatches {
-		return tooManyWatches()
-	}
 	if err := f.begin(ctx); err != nil {
 		return err
 	}
-	defer func() { f.kv.traffic.Watches.Add(-f.counted) }()
+	defer func() { f.kv.countWatches(ctx, -f.counted) }()
 	defer f.feed.Close()
 	for _, w := range watches {
 		q := store.WatchQuery{Key: w.GetKey(), Prefix: w.GetPrefix(), All: w.GetKey() == "" && w.GetPrefix() == ""}
@@ -242,10 +239,9 @@ func (f *feedServer) join(ctx context.Context, r feedRequest, response *kvpb.Fee
 
 // count updates the number of watches of the node, and reports whether that is within its limit.
 func (f *feedServer) count() bool {
-	n := int64(f.feed.Len())
-	total := f.kv.traffic.Watches.Add(n - f.counted)
-	f.counted = n
-	return total <= maxWatches
+	more := int64(f.feed.Len()) - f.counted
+	f.counted += more
+	return f.kv.countWatches(f.stream.Context(), more)
 }
 
 // sendChanges sends the next batch of changes, if there is one.
@@ -275,7 +271,7 @@ func (f *feedServer) send(ctx context.Context, changes []store.Change) error {
 	if err := f.authorize(ctx); err != nil {
 		return err
 	}
-	account, waiting := connOf(ctx).account, 0
+	account, waiting := meter.CallOf(ctx).Conn.Account, 0
 	for _, c := range changes {
 		waiting += keyindex.Size(c.Events)
 	}

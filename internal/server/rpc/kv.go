@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -30,13 +29,12 @@ type kv struct {
 	gates   admission.Gates[lane]
 	acks    ackLog
 	tokens  token.Cache
-	feeds   atomic.Int64 // that are open
 	began   time.Time
 }
 
 // register adds the service to a server. It replaces the generated handler of Read, which can only send
 // a *kvpb.ReadResponse.
-func (s *kv) register(server *grpc.Server) {
+func (s *kv) register(server grpc.ServiceRegistrar) {
 	service := kvpb.KV_ServiceDesc
 	service.Methods = slices.Clone(service.Methods)
 	read := slices.IndexFunc(service.Methods, func(m grpc.MethodDesc) bool { return m.MethodName == "Read" })

@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
+	"github.com/dialkv/dialkv/internal/server/rpc/internal/meter"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -25,8 +26,8 @@ const maxInFlight = 4096
 func (s *kv) Many(stream grpc.BidiStreamingServer[kvpb.ManyRequest, kvpb.ManyResponse]) error {
 	s.traffic.Streams.Add(1)
 	defer s.traffic.Streams.Add(-1)
-	account := connOf(stream.Context()).account
-	err := multiplex.Serve(stream.Context(), manyStream{multiplex.GRPC{Stream: stream}, account}, streamServer{s}, maxInFlight, account)
+	conn := meter.CallOf(stream.Context()).Conn
+	err := multiplex.Serve(stream.Context(), multiplex.GRPC{Stream: stream}, streamServer{s, conn}, maxInFlight, conn.Account)
 	if errors.Is(err, io.EOF) {
 		return nil // the client has sent all its requests
 	}
@@ -35,7 +36,10 @@ func (s *kv) Many(stream grpc.BidiStreamingServer[kvpb.ManyRequest, kvpb.ManyRes
 
 // streamServer serves the requests of a client's stream. Gets of one message and group share a worker,
 // and so a read index. The strong gets of all groups that the node leads share one worker and one round.
-type streamServer struct{ kv *kv }
+type streamServer struct {
+	kv   *kv
+	conn *meter.Conn
+}
 
 // readMessages and writeMessages are reused, because they are most of what a request would allocate.
 type (
@@ -91,6 +95,8 @@ func (s streamServer) ledGroup(r *kvpb.ReadRequest) (store.GroupID, bool) {
 }
 
 func (s streamServer) Serve(r *multiplex.Incoming) protocol.Sealed {
+	s.conn.Requests.Add(1)
+	defer s.conn.Requests.Add(-1)
 	if m, ok := r.Message.(*readMessages); ok {
 		defer func() { *m = readMessages{}; reads.Put(m) }()
 		if m.request.Level == quorum { // it fetches the value from other replicas

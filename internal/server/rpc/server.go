@@ -33,6 +33,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/registry"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/internal/server/rpc/internal/meter"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -123,7 +124,7 @@ type Config struct {
 	Limits  Limits
 	// CheckQuota returns an error if a keyspace is full. It is called only for keyspaces with a quota.
 	CheckQuota func(shard.Keyspace) error
-	// Memory, if set, limits the large answers that clients have not read yet.
+	// Memory, if set, limits the requests that arrive, and the responses that clients have not read yet.
 	Memory *budget.Budget
 	// Access returns the users and their rights, or nil if the node does not know them yet. If Access
 	// is not set, callers are not identified, and may do everything.
@@ -139,13 +140,19 @@ type Config struct {
 // Server serves a node over gRPC, and its own client as a function.
 type Server struct {
 	*grpc.Server
-	kv *kv
+	kv    *kv
+	unary map[string]bool // by the full name of the method
 }
 
 // NewServer returns a server with these services. The caller may register more. It must end the
 // server with Stop, because GracefulStop waits for peers that may be unreachable.
 func NewServer(cfg Config) *Server {
-	s := grpc.NewServer(
+	s := &Server{unary: make(map[string]bool)}
+	m := &meter.Meter{
+		Memory: cfg.Memory, MaxCalls: int64(cfg.Limits.Calls), IsNode: isNode,
+		IsUnary: func(method string) bool { return s.unary[method] },
+	}
+	s.Server = grpc.NewServer(append(m.Options(),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 20 * time.Second, MaxConnectionIdle: 10 * time.Minute}),
 		grpc.WaitForHandlers(true),
@@ -153,27 +160,26 @@ func NewServer(cfg Config) *Server {
 		grpc.MaxRecvMsgSize(protocol.MaxMessage),
 		grpc.StaticStreamWindowSize(protocol.StreamWindow),
 		grpc.StaticConnWindowSize(protocol.ConnWindow),
-		grpc.ForceServerCodecV2(codec{}),
-		withAccounts(cfg.Memory),
+		grpc.ForceServerCodecV2(protocol.Codec{}),
 		grpc.UnaryInterceptor(cfg.answerUnary),
 		grpc.StreamInterceptor(cfg.answerStream),
-	)
+	)...)
 	if cfg.Traffic == nil {
 		cfg.Traffic = new(Traffic)
 	}
-	data := &kv{cfg: cfg, node: cfg.Node, traffic: cfg.Traffic, limiter: limiter{Limits: cfg.Limits}, began: time.Now()}
-	data.register(s)
+	s.kv = &kv{cfg: cfg, node: cfg.Node, traffic: cfg.Traffic, limiter: limiter{Limits: cfg.Limits}, began: time.Now()}
+	s.kv.register(s)
 	kvpb.RegisterPeerServer(s, &peer{node: cfg.Node, traffic: cfg.Traffic})
 	kvpb.RegisterAdminServer(s, cfg.Admin)
 	healthpb.RegisterHealthServer(s, &health{admin: cfg.Admin})
 	described := reflection.ServerOptions{Services: s, DescriptorResolver: registry.Resolver{}}
 	reflectionpb.RegisterServerReflectionServer(s, reflection.NewServerV1(described))
 	reflectionalphapb.RegisterServerReflectionServer(s, reflection.NewServer(described))
-	return &Server{s, data}
+	return s
 }
 
 // The interceptors identify the caller and check its rights, convert every error to a status, end only
-// the call when a handler panics, read the trace context, and count large answers in the budget.
+// the call when a handler panics, and read the trace context.
 
 func (c Config) answerUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
 	defer func() { err = protocol.Status(c.recovered(ctx, recover(), err)) }()
@@ -187,18 +193,11 @@ func (c Config) answerUnary(ctx context.Context, req any, info *grpc.UnaryServer
 		resp, err = handler(c.forUser(ctx, info.FullMethod), req)
 	}
 	c.audit(ctx, info.FullMethod, req, err)
-	if err != nil {
-		return nil, err
-	}
-	return chargeUnary(ctx, req, resp), nil
+	return resp, err
 }
 
 func (c Config) answerStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
 	defer func() { err = protocol.Status(c.recovered(stream.Context(), recover(), err)) }()
-	switch info.FullMethod {
-	case kvpb.KV_Watch_FullMethodName, kvpb.KV_Feed_FullMethodName, kvpb.Front_Watch_FullMethodName:
-		stream = watchStream{stream}
-	}
 	ctx, named := withIncarnation(stream.Context())
 	if named {
 		if err := c.checkCallIncarnation(ctx, info.FullMethod); err != nil {

@@ -7,11 +7,13 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/feed/keyindex"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/server/rpc/internal/meter"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -25,6 +27,13 @@ func tooManyWatches() error {
 		Msg: fmt.Sprintf("this node serves %d watches, which is the limit", maxWatches),
 		Try: "another member of the group, or fewer watches of larger ranges",
 	}
+}
+
+// countWatches adds n to the watches of the node and of the caller's connection. It reports whether they are within
+// the limit. The caller subtracts them in either case.
+func (s *kv) countWatches(ctx context.Context, n int64) bool {
+	held := meter.CallOf(ctx).Conn.Watches.Add(n)
+	return budget.Admits(s.traffic.Watches.Add(n), held, maxWatches) || n <= 0
 }
 
 // watchSessionWait is how long the start of a watch waits for what the session's mark stands for.
@@ -66,11 +75,10 @@ func (s *kv) Watch(r *kvpb.WatchRequest, stream grpc.ServerStreamingServer[kvpb.
 // watch begins a watch and sends its changes until an error. It calls allowed before each change,
 // because rights may have changed.
 func (s *kv) watch(stream grpc.ServerStreamingServer[kvpb.WatchResponse], at *place, allowed func() error, open func() (store.Changes, store.Change, error)) error {
-	if s.traffic.Watches.Add(1) > maxWatches {
-		s.traffic.Watches.Add(-1)
+	defer s.countWatches(stream.Context(), -1)
+	if !s.countWatches(stream.Context(), 1) {
 		return tooManyWatches()
 	}
-	defer s.traffic.Watches.Add(-1)
 	changes, begin, err := open()
 	if err != nil {
 		return err

@@ -231,12 +231,19 @@ func TestSlowWatcherIsNotReadAheadOf(t *testing.T) {
 }
 
 func TestNodeServesSoManyWatchesAndNoMore(t *testing.T) {
-	s := &kv{node: newActing(), traffic: new(Traffic)}
-	s.traffic.Watches.Store(maxWatches)
-	err := s.watch(nil, &place{}, nil, nil)
-	if e := store.AsError(err); e.Code != store.Overloaded || e.RetryAfter == 0 || s.traffic.Watches.Load() != maxWatches {
-		t.Errorf("%v, and %d watches", err, s.traffic.Watches.Load())
-	}
+	const most = maxWatches * 3 / 2 // for a connection that has few
+	traffic := new(Traffic)
+	traffic.Watches.Store(most)
+	onKVAs(t, Config{Node: newActing(), Traffic: traffic}, func(t *testing.T, kv kvpb.KVClient) {
+		w, err := kv.Watch(t.Context(), &kvpb.WatchRequest{Keyspace: "ks", All: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		last, err := w.Recv()
+		if e := store.AsError(errorOf(err, last.GetError())); e.Code != store.Overloaded || e.RetryAfter == 0 || traffic.Watches.Load() != most {
+			t.Errorf("%v, and %d watches", e, traffic.Watches.Load())
+		}
+	})
 }
 
 func TestKeysOfATransactionMustShareItsGroup(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// piece is how much a Writer writes under one deadline, unless its Limit demands more in half that time. It takes
+// piece is how much is read or written under one deadline, unless the Limit demands more in half that time. It takes
 // half a second at 256 kbit/s.
 const piece = 16 << 10
 
@@ -17,6 +17,9 @@ type Limit struct {
 	// keeps an untrusted peer from holding resources by trickling bytes.
 	Rate int
 }
+
+// step returns how many bytes may be transferred under one deadline.
+func (l Limit) step() int { return max(piece, int(float64(l.Rate)*l.Silence.Seconds()/2)) }
 
 // behind returns how far a transfer is behind l.Rate after n more bytes, which took the given time.
 func (l Limit) behind(before time.Duration, n int, took time.Duration) time.Duration {
@@ -32,15 +35,21 @@ type Reader struct {
 	From        io.Reader
 	SetDeadline func(time.Time) error
 	Limit       Limit
+	// Moved, if set, is called with the size of each piece that was read.
+	Moved func(n int)
 
 	lag time.Duration
 }
 
+// Read reads at most one step, because some readers return only when b is full. That of a chunked HTTP body does.
 func (r *Reader) Read(b []byte) (int, error) {
 	began := time.Now()
 	_ = r.SetDeadline(began.Add(r.Limit.Silence - r.lag)) // a closed connection fails below
-	n, err := r.From.Read(b)
+	n, err := r.From.Read(b[:min(len(b), r.Limit.step())])
 	r.lag = r.Limit.behind(r.lag, n, time.Since(began))
+	if r.Moved != nil {
+		r.Moved(n)
+	}
 	return n, err
 }
 
@@ -50,17 +59,21 @@ type Writer struct {
 	To          io.Writer
 	SetDeadline func(time.Time) error
 	Limit       Limit
+	Moved       func(n int)
 
 	lag time.Duration
 }
 
 func (w *Writer) Write(b []byte) (done int, err error) {
-	step := max(piece, int(float64(w.Limit.Rate)*w.Limit.Silence.Seconds()/2))
+	step := w.Limit.step()
 	for done < len(b) && err == nil {
 		began, n := time.Now(), 0
 		_ = w.SetDeadline(began.Add(w.Limit.Silence - w.lag)) // a closed connection fails below
 		n, err = w.To.Write(b[done:min(done+step, len(b))])
 		done, w.lag = done+n, w.Limit.behind(w.lag, n, time.Since(began))
+		if w.Moved != nil {
+			w.Moved(n)
+		}
 	}
 	return done, err
 }

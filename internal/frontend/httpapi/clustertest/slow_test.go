@@ -15,6 +15,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/budget"
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/frontend/httpapi"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
@@ -24,14 +25,14 @@ import (
 // hold few bytes on their way.
 func (a *api) serve(memory *budget.Budget) {
 	own := a.At("n1")
-	server := httptest.NewUnstartedServer(httpapi.New(httpapi.Config{Open: true, Memory: memory, Enter: func(ctx context.Context, _ *tls.ConnectionState, _ string) (context.Context, *client.Client, error) {
+	server := httptest.NewUnstartedServer(httpapi.New(httpapi.Config{Open: true, Enter: func(ctx context.Context, _ *tls.ConnectionState, _ string) (context.Context, *client.Client, error) {
 		return ctx, own, nil
 	}}))
 	server.Config.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		if err := c.(*net.TCPConn).SetWriteBuffer(32 << 10); err != nil {
 			a.t.Error(err)
 		}
-		return ctx
+		return gateway.WithConn(ctx, c, memory)
 	}
 	server.Start()
 	a.t.Cleanup(func() { server.CloseClientConnections(); server.Close() })
@@ -62,7 +63,7 @@ func (a *api) dial(text string) (net.Conn, *bufio.Reader) {
 // everybody else.
 func TestClientsThatDoNotReadAreCutOff(t *testing.T) {
 	a := start(t, 1)
-	a.serve(cutAbove(4 << 20))
+	a.serve(cutAbove(7 << 19))
 	value := strings.Repeat("v", 1<<20)
 	a.want(a.do(value, "PUT", "/keyspaces/orders/keys/k", "Kv-Timeout: 30s"), 200)
 	var answers []*http.Response
@@ -106,7 +107,7 @@ func TestClientsThatStopSendingAreCutOff(t *testing.T) {
 	}
 	for range 4 {
 		got := <-answers
-		if delete(waiting, got.client); got.status != http.StatusServiceUnavailable {
+		if delete(waiting, got.client); got.status != 0 { // its connection is closed
 			t.Errorf("a client that has stopped is answered %d", got.status)
 		}
 	}

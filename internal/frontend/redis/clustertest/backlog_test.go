@@ -18,8 +18,8 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
-// withoutCluster runs f in virtual time with a connection that has no buffers, and that may use a quarter of the
-// memory. Only commands without keys work. In the end no memory must be held.
+// withoutCluster runs f in virtual time with a connection that has no buffers, and that may read a quarter of the
+// memory ahead. Only commands without keys work. In the end no memory must be held.
 func withoutCluster(t *testing.T, memory int64, f func(t *testing.T, r *client)) {
 	t.Helper()
 	linktest.Bubble(t, func(t *testing.T) {
@@ -84,6 +84,34 @@ func TestPipelineBeyondTheMemoryEndsWithAnError(t *testing.T) {
 	})
 }
 
+func TestOnlyAStalledLargeCommandTimesOut(t *testing.T) {
+	large := redistest.Bulk("ECHO", strings.Repeat("v", 200_000))
+	for name, c := range map[string]struct {
+		command string
+		pause   time.Duration // before each of its last three bytes
+		closed  bool
+	}{
+		"stalled":          {large, 31 * time.Second, true},
+		"slow":             {large, 29 * time.Second, false},
+		"small, very slow": {redistest.Bulk("ECHO", "v"), time.Hour, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withoutCluster(t, 2<<20, func(t *testing.T, r *client) {
+				end := len(c.command) - 3
+				_, err := io.WriteString(r, c.command[:end])
+				for ; err == nil && end < len(c.command); end++ {
+					time.Sleep(c.pause)
+					_ = r.SetDeadline(time.Time{})
+					_, err = io.WriteString(r, c.command[end:end+1])
+				}
+				if (err != nil) != c.closed || (err == nil && r.Answer()[0] != 'v') {
+					t.Errorf("sending ends with %v", err)
+				}
+			})
+		})
+	}
+}
+
 func TestSlowReaderLosesNoCommand(t *testing.T) {
 	t.Run("it sends more than the memory", func(t *testing.T) {
 		withoutCluster(t, 2<<20, func(t *testing.T, r *client) {
@@ -95,7 +123,7 @@ func TestSlowReaderLosesNoCommand(t *testing.T) {
 		})
 	})
 	t.Run("there is no memory to read ahead", func(t *testing.T) {
-		withoutCluster(t, 1, func(t *testing.T, r *client) {
+		withoutCluster(t, 128<<10, func(t *testing.T, r *client) {
 			r.Send("ECHO a\r\n")
 			time.Sleep(20 * time.Second)
 			if got := r.Answer() + r.Do("ECHO b"); got != "ab" {

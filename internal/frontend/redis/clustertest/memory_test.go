@@ -63,7 +63,7 @@ func TestLargeCommandIsRefusedWhileOthersTakeTheMemory(t *testing.T) {
 	slow, other := start(t, 1).serveWithin(t, budget.New(1<<20, time.Hour))
 	whole := setOf("a", 900_000)
 	slow.Send(whole[:len(whole)-10])
-	other.Send(setOf("b", 300_000))
+	other.Send(setOf("b", 600_000))
 	if got := other.Answer(); !noMemory.MatchString(got) {
 		t.Errorf("got %s, want %s", got, noMemory)
 	}
@@ -72,7 +72,7 @@ func TestLargeCommandIsRefusedWhileOthersTakeTheMemory(t *testing.T) {
 	if got := slow.Answer(); got != "+OK" {
 		t.Error(got)
 	}
-	other.until(strings.TrimSuffix(setOf("b", 300_000), "\r\n"), "+OK")
+	other.until(strings.TrimSuffix(setOf("b", 600_000), "\r\n"), "+OK")
 }
 
 func TestClientThatDoesNotReadTakesLimitedMemory(t *testing.T) {
@@ -103,6 +103,9 @@ func TestStalledClientIsClosedForAnother(t *testing.T) {
 				c.t.Fatal(err)
 			}
 		},
+		"it stops in a transaction": func(c *client) {
+			c.check([2]string{"MULTI", "+OK"}, [2]string{strings.TrimSuffix(setOf("b", 120_000), "\r\n"), "+QUEUED"})
+		},
 		"it stops sending": func(c *client) { c.Send(setOf("b", 200_000)[:190_000]) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -125,7 +128,7 @@ func TestStalledClientIsClosedForAnother(t *testing.T) {
 func TestOnlyWhatCanFitIsToldToTryAgain(t *testing.T) { linktest.Bubble(t, onlyWhatCanFit) }
 
 func onlyWhatCanFit(t *testing.T) {
-	memory := budget.New(8<<20, time.Hour)
+	memory := budget.New(4<<20, time.Hour)
 	c := start(t, 1, func(cfg *node.Config) { cfg.Network.Redis, cfg.Network.RedisKeyspace = "", "" })
 	r, _ := c.serveWithin(t, memory)
 	const tooLarge = " needs more than the 2 MiB of memory that this node gives one client…"
@@ -141,7 +144,7 @@ func onlyWhatCanFit(t *testing.T) {
 	}...)
 
 	others := memory.Open(func() bool { return false })
-	others.Add(8 << 20)
+	others.Add(6 << 20)
 	if got := r.Do(fits); !noMemory.MatchString(got) {
 		t.Errorf("got %.100s, want %s", got, noMemory)
 	}

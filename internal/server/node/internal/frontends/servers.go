@@ -265,10 +265,11 @@ func (s *Servers) ServeAPI(ctx context.Context) error {
 		return nil
 	}
 	conns, watches := apiLimits(s.cfg.Memory, link.MaxFiles())
-	s.api.Conns, s.api.Header, s.api.Budget = conns, apiHeader, s.cfg.Files
+	s.api.Conns, s.api.Header = conns, apiHeader
+	s.api.Budget, s.api.Memory = s.cfg.Files, s.cfg.Buffers
 	s.cfg.Logger.Info("serving the HTTP API", "node", s.cfg.Node, "url", scheme(s.api)+s.reachable(s.api)+"/v1")
 	handler := httpapi.New(httpapi.Config{
-		Enter: s.enterAPI, Open: s.cfg.Certs == nil, Hosts: s.hosts(), Memory: s.cfg.Buffers, Watches: watches,
+		Enter: s.enterAPI, Open: s.cfg.Certs == nil, Hosts: s.hosts(), Watches: watches,
 		Failed: func(err error) { s.cfg.Failed("http", err) },
 	})
 	return s.serveHTTP(ctx, s.api, handler, "the HTTP API")

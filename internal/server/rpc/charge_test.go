@@ -1,0 +1,262 @@
+package rpc
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/dialkv/dialkv/internal/budget"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	mib       = 1 << 20
+	poolBytes = 4 * mib
+)
+
+// pooled is a server with a small budget. Each of its keys has a large value.
+type pooled struct {
+	*acting
+	t      *testing.T
+	memory *budget.Budget
+	dial   func(context.Context, string) (net.Conn, error)
+	conns  []*grpc.ClientConn
+}
+
+var largeValue = bytes.Repeat([]byte("v"), store.MaxValue)
+
+// onPooled runs a test, and then checks that the server holds nothing although the connections are still open.
+func onPooled(t *testing.T, limits Limits, test func(t *testing.T, p *pooled)) {
+	p := &pooled{acting: newActing(), memory: budget.New(poolBytes, 5*time.Second)}
+	p.write = func(context.Context, store.Command) (store.Result, error) { return store.Result{}, nil }
+	p.read = func(context.Context, store.Query) (store.Page, error) {
+		return store.Page{Items: []store.Item{{Values: [][]byte{largeValue}}}}, nil
+	}
+	servedAs(t, Config{Node: p.acting, Memory: p.memory, Limits: limits}, func(t *testing.T, dial func(context.Context, string) (net.Conn, error)) {
+		p.t, p.dial = t, dial
+		test(t, p)
+		synctest.Wait()
+		if used := p.memory.Used(); used != 0 {
+			t.Errorf("%d bytes are still charged", used)
+		}
+		for _, cc := range p.conns {
+			_ = cc.Close()
+		}
+	})
+}
+
+// connect returns a client on a new connection. If pace is set, it is called before each 4 KiB that the client sends.
+func (p *pooled) connect(pace func()) kvpb.KVClient {
+	cc, err := grpc.NewClient("passthrough:n1", grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+			conn, err := p.dial(ctx, addr)
+			if pace != nil {
+				conn = paced{conn, pace}
+			}
+			return conn, err
+		}))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.conns = append(p.conns, cc)
+	return kvpb.NewKVClient(cc)
+}
+
+type paced struct {
+	net.Conn
+	pace func()
+}
+
+func (p paced) Write(b []byte) (int, error) {
+	for piece := range slices.Chunk(b, 4<<10) {
+		p.pace()
+		if _, err := p.Conn.Write(piece); err != nil {
+			return 0, err
+		}
+	}
+	return len(b), nil
+}
+
+func largePut() *kvpb.WriteRequest {
+	return &kvpb.WriteRequest{Keyspace: "ks", Shard: 1, Key: keyOf(newFake(), 1), Op: kvpb.Op_OP_PUT, Value: largeValue}
+}
+
+// errorOf returns the error of a call, or else that in its response.
+func errorOf(err error, e *kvpb.Error) error {
+	if e != nil {
+		return protocol.FromError(e)
+	}
+	return protocol.FromStatus(err)
+}
+
+func putUnary(ctx context.Context, kv kvpb.KVClient) error {
+	response, err := kv.Write(ctx, largePut())
+	return errorOf(err, response.GetError())
+}
+
+func putShared(ctx context.Context, kv kvpb.KVClient) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s, err := kv.Many(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.Send(&kvpb.ManyRequest{Id: 1, Call: &kvpb.ManyRequest_Write{Write: largePut()}}); err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	response, err := s.Recv()
+	return errorOf(err, response.GetWrite().GetError())
+}
+
+var puts = map[string]func(context.Context, kvpb.KVClient) error{"unary": putUnary, "shared stream": putShared}
+
+// The uploads need twice the budget, and each takes 33 s.
+func TestSteadyUploadsWaitForMemoryAndFinish(t *testing.T) {
+	for name, put := range puts {
+		t.Run(name, func(t *testing.T) {
+			onPooled(t, Limits{}, func(t *testing.T, p *pooled) {
+				var uploads sync.WaitGroup
+				for range 8 {
+					kv := p.connect(func() {
+						time.Sleep(128 * time.Millisecond) // 256 kbit/s
+						if used := p.memory.Used(); used > poolBytes {
+							t.Errorf("%d bytes are charged", used)
+						}
+					})
+					uploads.Go(func() {
+						if err := put(t.Context(), kv); err != nil {
+							t.Error(err)
+						}
+					})
+				}
+				uploads.Wait()
+			})
+		})
+	}
+}
+
+func TestStalledUploadIsClosed(t *testing.T) {
+	for name, put := range puts {
+		t.Run(name, func(t *testing.T) {
+			onPooled(t, Limits{}, func(t *testing.T, p *pooled) {
+				pieces, resume := 0, make(chan struct{})
+				kv := p.connect(func() {
+					pieces++
+					if pieces > 100 {
+						<-resume
+					}
+				})
+				result := make(chan error)
+				go func() { result <- put(t.Context(), kv) }()
+				time.Sleep(29 * time.Second)
+				if p.memory.Used() == 0 {
+					t.Error("the upload is not charged, or was closed early")
+				}
+				time.Sleep(2 * time.Second)
+				if p.memory.Used() > 0 {
+					t.Error("the upload is still charged")
+				}
+				close(resume)
+				if <-result == nil {
+					t.Error("the upload has succeeded")
+				}
+			})
+		})
+	}
+}
+
+func TestUnaryRequestsBeyondTheShareAreRejected(t *testing.T) {
+	onPooled(t, Limits{}, func(t *testing.T, p *pooled) {
+		p.write = func(context.Context, store.Command) (store.Result, error) {
+			time.Sleep(time.Minute) // a call that waits for the node has not stalled
+			return store.Result{}, nil
+		}
+		var calls sync.WaitGroup
+		var applied atomic.Int32
+		put := func(kv kvpb.KVClient) {
+			switch err := putUnary(t.Context(), kv); {
+			case err == nil:
+				applied.Add(1)
+			case !errors.Is(err, store.Overloaded):
+				t.Error(err)
+			}
+		}
+		for _, kv := range []kvpb.KVClient{p.connect(nil), p.connect(nil)} {
+			for range 3 {
+				calls.Go(func() { put(kv) })
+				time.Sleep(10 * time.Second)
+			}
+		}
+		calls.Wait()
+		if n := applied.Load(); n != 4 {
+			t.Errorf("%d writes were applied, want the 2 that fit into the share of each connection", n)
+		}
+	})
+}
+
+// The window updates for the responses arrive behind a request that has no room.
+func TestLargeGetsAndPutsOfOneStreamDoNotBlockEachOther(t *testing.T) {
+	onPooled(t, Limits{}, func(t *testing.T, p *pooled) {
+		const pairs = 8
+		s := many(t, p.connect(nil))
+		go func() {
+			for id := range uint64(pairs) {
+				s.get(2*id, 0)
+				s.put(2*id+1, string(largeValue))
+			}
+		}()
+		for range 2 * pairs {
+			time.Sleep(time.Second)
+			if r, err := s.Recv(); err != nil || (r.GetWrite() != nil && code(r) != "") {
+				t.Fatal(code(r), err)
+			}
+		}
+	})
+}
+
+func TestConnectionWithManyCallsGivesWay(t *testing.T) {
+	const limit = 512
+	for name, limits := range map[string]Limits{"open calls": {Calls: limit}, "requests": {Requests: limit}} {
+		t.Run(name, func(t *testing.T) {
+			onPooled(t, limits, func(t *testing.T, p *pooled) {
+				p.read = forever
+				get := func(ctx context.Context, kv kvpb.KVClient) error {
+					response, err := kv.Read(ctx, &kvpb.ReadRequest{Keyspace: "ks", Shard: 1, Key: keyOf(newFake(), 1)})
+					return errorOf(err, response.GetError())
+				}
+				rejected := func(kv kvpb.KVClient) bool {
+					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+					defer cancel()
+					return errors.Is(get(ctx, kv), store.Overloaded)
+				}
+				greedy, neighbor := p.connect(nil), p.connect(nil)
+				ctx, cancel := context.WithCancel(t.Context())
+				for range limit {
+					go func() { _ = get(ctx, greedy) }()
+				}
+				synctest.Wait()
+				if !rejected(greedy) || rejected(neighbor) {
+					t.Error("the wrong connection has given way")
+				}
+				cancel()
+				synctest.Wait()
+				if rejected(greedy) {
+					t.Error("canceled calls still count")
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,100 @@
+// Package meter charges what a gRPC server holds for a client to the client's connection: its open calls, the requests
+// that arrive, and the responses that it has not read yet.
+//
+// gRPC buffers messages before a handler sees them, and after the handler has returned. So the meter follows the frames
+// of HTTP/2 below gRPC. A call counts until its last frame is written, a request from its first bytes until the
+// handler releases it, and a response until its last byte is written.
+package meter
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/tap"
+
+	"github.com/dialkv/dialkv/internal/budget"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/store"
+)
+
+// maxHeaders limits the metadata of a call, which is not charged.
+const maxHeaders = 16 << 10
+
+// Meter holds the limits of a server.
+type Meter struct {
+	// Memory is charged for messages. It may be nil.
+	Memory *budget.Budget
+	// MaxCalls limits the open calls of clients, unary and streaming. Zero is no limit.
+	MaxCalls int64
+	// IsNode reports whether a connection comes from another node. Its calls and requests are not limited.
+	IsNode func(remote net.Addr) bool
+	// IsUnary reports whether a method is unary. Its handler must call Call.Admit.
+	IsUnary func(method string) bool
+
+	calls atomic.Int64
+	// tooMany is the status of a call above MaxCalls.
+	tooMany error
+}
+
+// Options returns the options that make a server use the meter. The listener must have done TLS already.
+func (m *Meter) Options() []grpc.ServerOption {
+	m.tooMany = protocol.Status(&store.Error{
+		Code: store.Overloaded, RetryAfter: 100 * time.Millisecond,
+		Msg: fmt.Sprintf("this node has %d open gRPC calls, which is the limit for its --memory", m.MaxCalls),
+		Try: "fewer calls and watches at a time, or more --memory",
+	})
+	return []grpc.ServerOption{
+		grpc.Creds(handshake{insecure.NewCredentials(), m}),
+		grpc.InTapHandle(m.open),
+		grpc.MaxHeaderListSize(maxHeaders),
+		// Without a buffer of its own, gRPC reads no frame before it has handled the previous one. So in open, the last
+		// frame that the meter has seen is that of the new call.
+		grpc.ReadBufferSize(0),
+	}
+}
+
+// handshake wraps each connection. Its result reaches the handlers.
+type handshake struct {
+	credentials.TransportCredentials
+	meter *Meter
+}
+
+func (h handshake) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	c := newConn(h.meter, raw)
+	return c, c, nil
+}
+
+type callKey struct{}
+
+// CallOf returns the call of a handler's context, or nil if it has not arrived over gRPC.
+func CallOf(ctx context.Context) *Call {
+	call, _ := ctx.Value(callKey{}).(*Call)
+	return call
+}
+
+// open begins a call whose headers have arrived, or rejects it before it has a goroutine.
+func (m *Meter) open(ctx context.Context, info *tap.Info) (context.Context, error) {
+	p, _ := peer.FromContext(ctx)
+	call := p.AuthInfo.(*Conn).open(m.IsUnary(info.FullMethodName))
+	if call == nil {
+		return ctx, m.tooMany
+	}
+	return context.WithValue(ctx, callKey{}, call), nil
+}
+
+// takeSlot counts a new call of a connection that then has held calls, and reports whether it is admitted.
+func (m *Meter) takeSlot(held int) bool {
+	used := m.calls.Add(1)
+	if m.MaxCalls == 0 || budget.Admits(used, int64(held), m.MaxCalls) {
+		return true
+	}
+	m.calls.Add(-1)
+	return false
+}
