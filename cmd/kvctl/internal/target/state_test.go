@@ -29,6 +29,26 @@ func isolated(t *testing.T, node string) localcluster.Cluster {
 	return c
 }
 
+// lateContext ends a moment after its deadline, as any context may.
+type lateContext struct {
+	context.Context
+	deadline time.Time
+}
+
+func (c lateContext) Deadline() (time.Time, bool) { return c.deadline, true }
+
+func TestNodesThatHadNoTimeAreNotCalledSilent(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := isolated(t, "n1")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		err := OnAnyNode(lateContext{ctx, time.Now()}, c, func(kvpb.AdminClient) error { return nil })
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want a timeout", err)
+		}
+	})
+}
+
 func TestCatalogChangesSucceedWhicheverNodeIsIsolated(t *testing.T) {
 	for _, node := range []string{"n1", "n2", "n3"} {
 		linktest.Bubble(t, func(t *testing.T) {
