@@ -135,16 +135,36 @@ func Hollow(row []byte) ([]byte, []Link, error) {
 	return assemble(nil, row, func(Link, []byte) error { return nil })
 }
 
+// A read of a large row for a client waits for its turn for readPatience. Each has a goroutine with a large stack, so
+// only waitersPerTurn may wait for each slot of Engine.largeReads.
+const (
+	readPatience   = 400 * time.Millisecond
+	waitersPerTurn = 128
+)
+
+func tooManyLargeReads() error {
+	return &store.Error{Code: store.Overloaded, Msg: "too many large values are being read", RetryAfter: time.Second}
+}
+
 // inTurn calls read for a linked row. It limits how many large rows are read at a time, and so the memory of responses
-// that no budget counts yet. It returns Overloaded if the row has to wait longer than patience.
-func (e *Engine) inTurn(row []byte, patience time.Duration, read func() error) error {
-	if _, _, size, _ := parseLinks(row); size > 64<<10 {
-		select {
-		case e.largeReads <- struct{}{}:
-			defer func() { <-e.largeReads }()
-		case <-time.After(patience):
-			return &store.Error{Code: store.Overloaded, Msg: "too many large values are being read", RetryAfter: time.Second}
+// that no budget counts yet. If mayFail is set, it returns Overloaded instead of waiting for long or behind many others.
+func (e *Engine) inTurn(row []byte, mayFail bool, read func() error) error {
+	if _, _, size, _ := parseLinks(row); size <= 64<<10 {
+		return read()
+	}
+	var expired <-chan time.Time
+	if mayFail {
+		defer e.largeReaders.Add(-1)
+		if e.largeReaders.Add(1) > int64((1+waitersPerTurn)*cap(e.largeReads)) {
+			return tooManyLargeReads()
 		}
+		expired = time.After(readPatience)
+	}
+	select {
+	case e.largeReads <- struct{}{}:
+		defer func() { <-e.largeReads }()
+	case <-expired:
+		return tooManyLargeReads()
 	}
 	return read()
 }
@@ -192,7 +212,7 @@ func (v *View) ExpandAll(rows iter.Seq2[[]byte, []byte], failed *error) iter.Seq
 		for key, row := range rows {
 			if isLinked(row) {
 				read := func() (err error) { buffer, err = v.s.expand(v.snap, buffer, row); return err }
-				if err := v.s.e.inTurn(row, 1<<62, read); err != nil {
+				if err := v.s.e.inTurn(row, false, read); err != nil {
 					*failed = err
 					return
 				}

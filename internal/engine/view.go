@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -87,7 +86,7 @@ func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, 
 		if !isLinked(row) {
 			return decodeWhole(row, row)
 		}
-		return v.s.e.inTurn(row, 400*time.Millisecond, func() (err error) {
+		return v.s.e.inTurn(row, true, func() (err error) {
 			buffer := expansions.Get().(*[]byte)
 			defer expansions.Put(buffer)
 			if *buffer, err = v.s.expand(v.snap, *buffer, row); err != nil {
