@@ -49,7 +49,7 @@ func (b *ConnBudget) release() {
 // LimitedConn is an accepted connection that counts toward a limit until it is closed.
 type LimitedConn struct {
 	net.Conn
-	host     string // of the remote address
+	host     atomic.Pointer[string] // of the client
 	accepted time.Time
 	used     atomic.Int64 // when it last carried bytes, in nanoseconds after accepted; 0 is never
 
@@ -63,10 +63,22 @@ func (c *LimitedConn) NetConn() net.Conn { return c.Conn }
 // Admit counts a new connection toward the limit. If it reports false, there is no room
 // and the connection is closed.
 func (l *ConnLimit) Admit(raw net.Conn) (*LimitedConn, bool) {
-	host, _, _ := net.SplitHostPort(raw.RemoteAddr().String()) // addresses without a port count as one host
-	c := &LimitedConn{Conn: raw, host: host, accepted: time.Now()}
+	return l.admitFor(raw.RemoteAddr(), raw)
+}
+
+// admitFor is Admit for a connection that belongs to the client at the given address.
+func (l *ConnLimit) admitFor(client net.Addr, raw net.Conn) (*LimitedConn, bool) {
+	c := &LimitedConn{Conn: raw, accepted: time.Now()}
+	c.setClient(client)
 	return c, c.moveTo(l)
 }
+
+func (c *LimitedConn) setClient(client net.Addr) {
+	host, _, _ := net.SplitHostPort(client.String()) // addresses without a port count as one host
+	c.host.Store(&host)
+}
+
+func (c *LimitedConn) clientHost() string { return *c.host.Load() }
 
 // moveTo counts the connection toward another limit. If it reports false, the connection
 // is closed.
@@ -100,7 +112,7 @@ func (l *ConnLimit) take(c *LimitedConn) (silent *LimitedConn, ok bool) {
 		l.open = make(map[*LimitedConn]struct{})
 	}
 	if len(l.open) >= l.Max || !l.Budget.take() {
-		if silent = l.toReplace(c.host); silent == nil {
+		if silent = l.toReplace(c.clientHost()); silent == nil {
 			return nil, false
 		}
 		delete(l.open, silent)
@@ -116,13 +128,13 @@ func (l *ConnLimit) toReplace(host string) *LimitedConn {
 	}
 	counts, most := make(map[string]int), 0
 	for c := range l.open {
-		counts[c.host]++
-		most = max(most, counts[c.host])
+		counts[c.clientHost()]++
+		most = max(most, counts[c.clientHost()])
 	}
 	if most < 2*(counts[host]+1) {
 		return nil
 	}
-	return l.longestSilent(func(c *LimitedConn, _ time.Duration) bool { return counts[c.host] == most })
+	return l.longestSilent(func(c *LimitedConn, _ time.Duration) bool { return counts[c.clientHost()] == most })
 }
 
 // longestSilent returns the eligible connection that has been silent longest, or nil.

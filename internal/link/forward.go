@@ -59,7 +59,7 @@ func (s *sockets) forward(ctx context.Context, in net.Conn, stopTimeout func() b
 	if err != nil {
 		return admittedCaller{}, fmt.Errorf("cannot forward a client to node %s: %w", node, err)
 	}
-	out, ok := s.limits.clients.Admit(raw)
+	out, ok := s.limits.clients.admitFor(in.RemoteAddr(), raw)
 	if !ok {
 		return admittedCaller{}, errTooMany
 	}
@@ -126,7 +126,7 @@ func (s *sockets) adopt(raw, sock net.Conn, seed, client string) (admittedCaller
 	case s.cfg.Expelled != nil && s.cfg.Expelled(seed):
 		return admittedCaller{}, fmt.Errorf("node %s was removed from the cluster", seed)
 	}
-	if err := s.limits.adopted(raw); err != nil {
+	if err := s.limits.adopted(raw, net.TCPAddrFromAddrPort(remote)); err != nil {
 		return admittedCaller{}, err
 	}
 	if _, err := sock.Write(append([]byte{adopted}, s.endpoint.presence().encode()...)); err != nil {

@@ -61,8 +61,13 @@ func (l *limits) classify(raw net.Conn, node bool) error {
 }
 
 // adopted counts a connection that a node has opened for a forwarded client toward the limit of clients.
-func (l *limits) adopted(raw net.Conn) error {
-	if c, ok := raw.(*LimitedConn); ok && !c.moveTo(&l.clients) {
+func (l *limits) adopted(raw net.Conn, client net.Addr) error {
+	c, ok := raw.(*LimitedConn)
+	if !ok {
+		return nil
+	}
+	c.setClient(client)
+	if !c.moveTo(&l.clients) {
 		return errTooMany
 	}
 	return nil
