@@ -3,7 +3,7 @@
 //
 // One rule applies to all of them. Below the node's limit, a connection gets what it asks for, up to a limit of its own.
 // At the node's limit, the connections that hold most give way: they get no more, while those that hold little may
-// exceed the limit by half. Memory is also taken back, by closing connections.
+// exceed the limit. Memory is also taken back, by closing connections.
 package budget
 
 import (
@@ -29,13 +29,10 @@ const RetryInterval = 10 * time.Millisecond
 // progressBytes is how many bytes a connection must transfer to have made progress.
 const progressBytes = 16 << 10
 
-// ceiling returns how much all connections may hold of something that has the given limit.
-func ceiling(limit int64) int64 { return limit + limit/2 }
-
 // Admits reports whether a connection gets a slot of which the node has limit. used counts the slots of all
 // connections, and held those of this one. Both include the new slot.
 func Admits(used, held, limit int64) bool {
-	return used <= limit || (held <= limit/512 && used <= ceiling(limit))
+	return used <= limit || (held <= limit/256 && used <= limit+limit/2)
 }
 
 // Budget is the memory of all connections. A nil Budget has no limit.
@@ -48,8 +45,8 @@ type Budget struct {
 	holders map[*Account]struct{} // the accounts that hold memory
 }
 
-// New returns a budget of limit bytes. A connection is stalled if it holds memory and has neither released
-// any nor made progress for longer than patience.
+// New returns a budget of limit bytes. A connection is slow if it takes longer than patience to release what it
+// holds, and stalled if it has made no progress in that time either.
 func New(limit int64, patience time.Duration) *Budget {
 	return &Budget{limit: limit, patience: patience, holders: make(map[*Account]struct{})}
 }
@@ -63,6 +60,12 @@ func (b *Budget) share() int64 { return b.limit / 2 }
 // highWater is the use above which memory is scarce.
 func (b *Budget) highWater() int64 { return b.limit - b.limit/4 }
 
+// overdraft is the use up to which accounts that hold little get memory.
+func (b *Budget) overdraft() int64 { return b.limit + b.limit/4 }
+
+// ceiling is the use above which even fast connections are closed. Only Add exceeds the overdraft.
+func (b *Budget) ceiling() int64 { return b.limit + b.limit/2 }
+
 // Account is the memory of one connection. It is safe for concurrent use. A nil Account has no limit.
 type Account struct {
 	budget *Budget
@@ -72,8 +75,10 @@ type Account struct {
 	progress stall.Progress
 
 	// Guarded by the mu of the budget.
-	held     int64
-	released time.Time // when it began to hold memory, or last released some
+	held int64
+	// owed is what remains to be released of the bytes that the account held at the time since.
+	owed     int64
+	since    time.Time
 	closed   bool
 	outgrown bool
 }
@@ -147,7 +152,7 @@ func (a *Account) Add(n int64) {
 	defer b.mu.Unlock()
 	a.add(n)
 	if n > 0 {
-		b.reclaim(ceiling(b.limit), func(*Account) bool { return true })
+		b.reclaim(b.ceiling(), func(*Account) bool { return true })
 	}
 }
 
@@ -205,20 +210,22 @@ func (a *Account) add(n int64) {
 	if a.closed {
 		return
 	}
-	if a.held == 0 || n < 0 {
-		a.released = time.Now()
-	}
 	if a.held == 0 {
 		a.budget.holders[a] = struct{}{}
 	}
 	a.held += n
 	a.budget.used.Add(n)
+	a.owed += min(n, 0)
+	if a.owed <= 0 {
+		a.owed, a.since = a.held, time.Now()
+	}
 	if a.held == 0 {
 		delete(a.budget.holders, a)
 	}
 }
 
-func (a *Account) stalled() bool { return a.progress.Idle(a.released) > a.budget.patience }
+func (a *Account) slow() bool    { return time.Since(a.since) > a.budget.patience }
+func (a *Account) stalled() bool { return a.progress.Idle(a.since) > a.budget.patience }
 
 // makeRoom reports whether the account may take n more bytes. The first message of an account may exceed the share.
 func (a *Account) makeRoom(n int64) bool {
@@ -232,10 +239,11 @@ func (a *Account) makeRoom(n int64) bool {
 		return !a.closed
 	}
 	// Connections that hold about as much do not displace each other, or under overload no slow transfer would finish.
-	givesWay := func(other *Account) bool { return other.held >= 2*claim }
+	larger := func(other *Account) bool { return other.held >= 2*claim }
 	for other := range b.holders {
-		if givesWay(other) {
-			return b.reclaim(ceiling(b.limit)-n, givesWay)
+		if larger(other) {
+			// A fast connection gives way soon enough by getting no more.
+			return b.reclaim(b.overdraft()-n, func(other *Account) bool { return larger(other) && other.slow() })
 		}
 	}
 	return false
@@ -254,13 +262,13 @@ func (b *Budget) reclaim(target int64, eligible func(*Account) bool) bool {
 		}
 	}
 	slices.SortFunc(candidates, func(x, y *Account) int {
-		return cmp.Or(cmp.Compare(y.held/Small, x.held/Small), x.released.Compare(y.released))
+		return cmp.Or(cmp.Compare(y.held/Small, x.held/Small), x.since.Compare(y.since))
 	})
 	for _, a := range candidates {
 		if a.cut() {
 			a.close()
 		} else {
-			a.released = time.Now()
+			a.since = time.Now()
 		}
 		if b.Used() <= target {
 			return true

@@ -56,25 +56,35 @@ func TestConnectionGetsOnlyItsShare(t *testing.T) {
 
 // The budget is full. The connections are named by what they hold, and have not stalled.
 func TestConnectionsThatHoldMostGiveWay(t *testing.T) {
+	const fast, slow = false, true
 	for name, c := range map[string]struct {
 		holders []int64 // in MiB
+		slow    bool
 		asks    []int64 // each on a new connection
 		granted int     // of them
 		used    int64
 		cut     []string
 	}{
-		"equals do not displace each other":      {[]int64{4, 4, 4, 4}, []int64{4}, 0, 16, nil},
-		"nor do those that hold less than twice": {[]int64{5, 5, 5, 1}, []int64{3}, 0, 16, nil},
-		"small ones exceed the limit":            {[]int64{4, 4, 4, 4}, []int64{2, 2, 2, 2}, 4, 24, nil},
-		"then the largest is closed":             {[]int64{5, 7, 4}, []int64{2, 2, 2, 2, 2}, 5, 19, []string{"7"}},
-		"no more are closed than necessary":      {[]int64{8, 8}, []int64{4, 4, 4, 4}, 4, 24, []string{"8"}},
-		"small ones do not displace each other":  {[]int64{8, 8}, []int64{4, 4, 4, 4, 4, 4, 4}, 5, 20, []string{"8", "8"}},
+		"equals do not displace each other":      {[]int64{4, 4, 4, 4}, slow, []int64{4}, 0, 16, nil},
+		"nor do those that hold less than twice": {[]int64{5, 5, 5, 1}, slow, []int64{3}, 0, 16, nil},
+		"small ones exceed the limit":            {[]int64{4, 4, 4, 4}, slow, []int64{2, 2}, 2, 20, nil},
+		"then the largest is closed":             {[]int64{5, 7, 4}, slow, []int64{2, 2, 2}, 3, 15, []string{"7"}},
+		"unless it is fast":                      {[]int64{5, 7, 4}, fast, []int64{2, 2, 2}, 2, 20, nil},
+		"small ones do not displace each other":  {[]int64{8, 8}, slow, []int64{4, 4, 4, 4, 4, 4}, 4, 16, []string{"8", "8"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(n *node) {
 				for _, size := range c.holders {
-					n.holder(fmt.Sprint(size), size*mib)
+					a := n.holder(fmt.Sprint(size), size*mib)
+					time.AfterFunc(1500*time.Millisecond, func() {
+						a.Moved(mib)
+						if !c.slow {
+							a.Release(size * mib)
+							a.Add(size * mib)
+						}
+					})
 				}
+				time.Sleep(2 * time.Second)
 				granted := 0
 				for _, size := range c.asks {
 					if n.holder("new", 0).Take(size * mib) {
@@ -104,7 +114,10 @@ func TestStalledConnectionsGiveWayAndSteadyOnesDoNot(t *testing.T) {
 			steady.Moved(3200) // 256 kbit/s
 			trickling.Moved(100)
 		}
-		releasing.Release(mib)
+		releasing.Release(3 * mib)
+		releasing.Add(2 * mib)
+		trickling.Add(100) // a small call
+		trickling.Release(100)
 		if !late.Take(3 * mib) {
 			t.Error("stalled connections keep the memory")
 		}
@@ -182,8 +195,8 @@ func TestSlotsBeyondTheLimitGoToConnectionsWithFew(t *testing.T) {
 		want              bool
 	}{
 		{8192, 8192, 8192, true},
-		{8193, 17, 8192, false},
-		{8193, 16, 8192, true},
+		{8193, 33, 8192, false},
+		{8193, 32, 8192, true},
 		{12288, 1, 8192, true},
 		{12289, 1, 8192, false},
 		{101, 1, 100, false}, // a low limit is exact

@@ -52,7 +52,12 @@ func TestOneClientHarmsNoOther(t *testing.T) {
 	h := startNeighborhood(t)
 	for _, m := range misbehaviors {
 		for _, r := range h.routes {
-			t.Run(m.name+"/"+r.name, func(t *testing.T) { h.endure(t, m.do, 30, 0, r) })
+			t.Run(m.name+"/"+r.name, func(t *testing.T) {
+				if m.name == "floods" {
+					linktest.Long(t) // it needs both cores
+				}
+				h.endure(t, m.do, 30, 0, r)
+			})
 		}
 	}
 }
@@ -274,7 +279,7 @@ func startSmallNode(t *testing.T, name string, flags ...string) smallNode {
 		t.Fatal(err)
 	}
 	n := smallNode{admin: linktest.FreeAddr(t)}
-	process := &handNode{flags: []string{"--id", name, "--data", filepath.Join(dir, "data"), "--gossip", linktest.FreeAddr(t), "--admin", n.admin, "--memory", "128MiB", "--pprof"}}
+	process := &handNode{flags: []string{"--id", name, "--data", filepath.Join(dir, "data"), "--gossip", linktest.FreeAddr(t), "--admin", n.admin, "--memory", "128MiB"}}
 	process.start(t, program, flags...)
 	pid, err := os.ReadFile(pidFile)
 	if err != nil {

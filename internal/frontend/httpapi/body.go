@@ -46,6 +46,9 @@ func (c *call) body(limit int64) ([]byte, error) {
 	if err == nil && size > start {
 		err = c.readPart(&body, size-start)
 	}
+	unused := max(c.held-int64(body.Cap()), 0)
+	c.w.Conn.Release(unused)
+	c.held -= unused
 	switch {
 	case errors.Is(err, store.Overloaded):
 		return nil, err

@@ -30,7 +30,7 @@ type outbox struct {
 
 	mu      sync.Mutex
 	queue   []*message
-	bytes   int           // memory of the messages that are queued or being sent
+	bytes   int           // memory of the messages that are queued
 	drained chan struct{} // closed when bytes fall to the limit; nil if nobody waits
 	broken  bool          // sending has failed
 	sending bool          // a goroutine sends; remains set once the stream is broken
@@ -65,12 +65,11 @@ func (o *outbox) push(messages ...*message) bool {
 
 // sendBatch sends the next messages. It returns false if it has left none, or the stream is broken.
 func (o *outbox) sendBatch() bool {
-	memory := o.take()
+	o.take()
 	broken := len(o.batch) > 0 && o.transport.Send(o.batch) != nil
 	clear(o.batch)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.count(-memory)
 	o.broken = broken
 	if o.drained != nil && (broken || o.bytes <= o.limit()) {
 		close(o.drained)
@@ -114,8 +113,8 @@ func (o *outbox) leaveBudget() {
 	o.count(-o.bytes)
 }
 
-// take moves the next messages from the queue to the batch and returns how much memory they take.
-func (o *outbox) take() (memory int) {
+// take moves the next messages from the queue to the batch. From here on the transport counts their memory.
+func (o *outbox) take() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.batch = o.batch[:0]
@@ -133,11 +132,10 @@ func (o *outbox) take() (memory int) {
 			m.Timeout = max(m.deadline.Sub(now), 1)
 		}
 		o.batch, size = append(o.batch, m.Sealed), size+more
-		memory += m.Cap() + overhead
+		o.count(-m.Cap() - overhead)
 		m.queued = false
 	}
 	o.queue = slices.Delete(o.queue, 0, len(o.batch))
-	return memory
 }
 
 // withdraw returns false if the message has left the queue. It must be called with mu held.

@@ -171,7 +171,7 @@ func (w largeWrite) end() {
 // admitBytes counts a write to the group p.group toward Limits.WriteBytes, or returns an error as admit
 // does. The writes of a group without a majority wait until their deadlines, and may use up the limit. So
 // groups with few bytes in progress may exceed it by a quarter.
-func (s *kv) admitBytes(p *place, r *kvpb.WriteRequest, work admission.Work) (largeWrite, error) {
+func (s *kv) admitBytes(ctx context.Context, p *place, r *kvpb.WriteRequest, work admission.Work) (largeWrite, error) {
 	if work.Class != admission.LargeWrite || s.limiter.WriteBytes == 0 || forCatalog(r) {
 		return largeWrite{}, nil
 	}
@@ -184,6 +184,7 @@ func (s *kv) admitBytes(p *place, r *kvpb.WriteRequest, work admission.Work) (la
 	if w.node.Add(size) > limit {
 		w.end()
 		p.refused = ByMemory
+		noteRejection(ctx, work.Size)
 		return largeWrite{}, s.refuse(p, r)
 	}
 	return w, nil

@@ -117,7 +117,7 @@ func TestStalledGroupLeavesRoomForLargeWritesOfOthers(t *testing.T) {
 	for shard, want := range []int{8, 2, 0} {
 		admitted := 0
 		for range 10 {
-			if _, err := s.admitBytes(&place{group: store.GroupID{Keyspace: 7, Shard: uint32(shard)}}, r, admission.OfWrite(store.Put, r)); err == nil {
+			if _, err := s.admitBytes(t.Context(), &place{group: store.GroupID{Keyspace: 7, Shard: uint32(shard)}}, r, admission.OfWrite(store.Put, r)); err == nil {
 				admitted++
 			}
 		}

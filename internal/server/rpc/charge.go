@@ -22,16 +22,23 @@ func (s *Server) RegisterService(service *grpc.ServiceDesc, implementation any) 
 	charged := *service
 	charged.Methods, charged.Streams = slices.Clone(service.Methods), slices.Clone(service.Streams)
 	for i, m := range service.Methods {
-		name := "/" + service.ServiceName + "/" + m.MethodName
-		s.unary[name] = true
-		charged.Methods[i].Handler = chargeUnary(name, m.Handler)
+		charged.Methods[i].Handler = chargeUnary("/"+service.ServiceName+"/"+m.MethodName, m.Handler)
 	}
 	for i, m := range service.Streams {
-		charged.Streams[i].Handler = func(server any, stream grpc.ServerStream) error {
-			return m.Handler(server, chargedStream{stream, meter.CallOf(stream.Context())})
-		}
+		charged.Streams[i].Handler = chargeStream(m.Handler)
 	}
+	s.meter.Register(service)
 	s.Server.RegisterService(&charged, implementation)
+}
+
+func chargeStream(handler grpc.StreamHandler) grpc.StreamHandler {
+	return func(server any, stream grpc.ServerStream) error {
+		call := meter.CallOf(stream.Context())
+		if err := call.Admit(stream.Context()); err != nil {
+			return err
+		}
+		return handler(server, chargedStream{stream, call})
+	}
 }
 
 // chargeUnary returns a handler that rejects a request, or replaces a response, if there is no memory for it.
@@ -106,6 +113,7 @@ type chargedStream struct {
 
 // RecvMsg releases the request at once. In Many, package multiplex and then Limits.WriteBytes take over.
 func (s chargedStream) RecvMsg(request any) error {
+	s.call.Expect()
 	defer s.call.Release()
 	return s.ServerStream.RecvMsg(request)
 }
@@ -124,4 +132,11 @@ func requestsOf(ctx context.Context) int64 {
 		return call.Conn.Requests.Load()
 	}
 	return 1
+}
+
+// noteRejection tells the caller's connection, if it is one of gRPC, that there was no room for size bytes.
+func noteRejection(ctx context.Context, size int) {
+	if call := meter.CallOf(ctx); call != nil {
+		call.Conn.Rejected(int64(size))
+	}
 }

@@ -131,7 +131,7 @@ func TestSteadyUploadsWaitForMemoryAndFinish(t *testing.T) {
 				var uploads sync.WaitGroup
 				for range 8 {
 					kv := p.connect(func() {
-						time.Sleep(128 * time.Millisecond) // 256 kbit/s
+						<-time.After(128 * time.Millisecond) // 256 kbit/s
 						if used := p.memory.Used(); used > poolBytes {
 							t.Errorf("%d bytes are charged", used)
 						}
@@ -161,11 +161,11 @@ func TestStalledUploadIsClosed(t *testing.T) {
 				})
 				result := make(chan error)
 				go func() { result <- put(t.Context(), kv) }()
-				time.Sleep(29 * time.Second)
+				<-time.After(29 * time.Second)
 				if p.memory.Used() == 0 {
 					t.Error("the upload is not charged, or was closed early")
 				}
-				time.Sleep(2 * time.Second)
+				<-time.After(2 * time.Second)
 				if p.memory.Used() > 0 {
 					t.Error("the upload is still charged")
 				}
@@ -181,7 +181,7 @@ func TestStalledUploadIsClosed(t *testing.T) {
 func TestUnaryRequestsBeyondTheShareAreRejected(t *testing.T) {
 	onPooled(t, Limits{}, func(t *testing.T, p *pooled) {
 		p.write = func(context.Context, store.Command) (store.Result, error) {
-			time.Sleep(time.Minute) // a call that waits for the node has not stalled
+			<-time.After(time.Minute) // a call that waits for the node has not stalled
 			return store.Result{}, nil
 		}
 		var calls sync.WaitGroup
@@ -197,7 +197,7 @@ func TestUnaryRequestsBeyondTheShareAreRejected(t *testing.T) {
 		for _, kv := range []kvpb.KVClient{p.connect(nil), p.connect(nil)} {
 			for range 3 {
 				calls.Go(func() { put(kv) })
-				time.Sleep(10 * time.Second)
+				<-time.After(10 * time.Second)
 			}
 		}
 		calls.Wait()
@@ -219,7 +219,7 @@ func TestLargeGetsAndPutsOfOneStreamDoNotBlockEachOther(t *testing.T) {
 			}
 		}()
 		for range 2 * pairs {
-			time.Sleep(time.Second)
+			<-time.After(time.Second)
 			if r, err := s.Recv(); err != nil || (r.GetWrite() != nil && code(r) != "") {
 				t.Fatal(code(r), err)
 			}
@@ -228,7 +228,7 @@ func TestLargeGetsAndPutsOfOneStreamDoNotBlockEachOther(t *testing.T) {
 }
 
 func TestConnectionWithManyCallsGivesWay(t *testing.T) {
-	const limit = 512
+	const limit = 256
 	for name, limits := range map[string]Limits{"open calls": {Calls: limit}, "requests": {Requests: limit}} {
 		t.Run(name, func(t *testing.T) {
 			onPooled(t, limits, func(t *testing.T, p *pooled) {
@@ -259,4 +259,67 @@ func TestConnectionWithManyCallsGivesWay(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The stream's window ends in the middle of the put, while the node takes no request for 40 s.
+func TestSilenceCausedByTheNodeClosesNothing(t *testing.T) {
+	onPooled(t, Limits{}, func(t *testing.T, p *pooled) {
+		done := time.Now().Add(40 * time.Second)
+		p.read = func(context.Context, store.Query) (store.Page, error) {
+			<-time.After(time.Until(done))
+			return store.Page{}, nil
+		}
+		s := many(t, p.connect(nil))
+		const gets = maxInFlight + 1
+		for id := range uint64(gets) {
+			s.get(id, 0)
+		}
+		synctest.Wait()
+		s.put(gets, string(largeValue))
+		for range gets + 1 {
+			if r, err := s.Recv(); err != nil || code(r) != "" {
+				t.Fatal(code(r), err)
+			}
+		}
+	})
+}
+
+// at100Mbit is a connection that receives 100 Mbit/s.
+type at100Mbit struct{ net.Conn }
+
+func (c at100Mbit) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	<-time.After(time.Duration(n) * 80)
+	return n, err
+}
+
+// The clients want six times the budget.
+func TestOverloadClosesNoFastReader(t *testing.T) {
+	onPooled(t, Limits{}, func(t *testing.T, p *pooled) {
+		dial := p.dial
+		p.dial = func(ctx context.Context, addr string) (net.Conn, error) {
+			conn, err := dial(ctx, addr)
+			return at100Mbit{conn}, err
+		}
+		var readers sync.WaitGroup
+		for range 6 {
+			s := many(t, p.connect(nil))
+			readers.Go(func() {
+				const window, gets = 4, 12
+				for id := range uint64(gets + window) {
+					if id >= window {
+						if _, err := s.Recv(); err != nil {
+							t.Error(err)
+							return
+						}
+					}
+					if id < gets {
+						s.get(id, 0)
+					}
+				}
+			})
+			<-time.After(3 * time.Millisecond)
+		}
+		readers.Wait()
+	})
 }

@@ -3,6 +3,7 @@ package rpc
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -94,6 +95,9 @@ func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, batch *store.ReadBat
 	}
 	if err == nil {
 		a.Page, err = at.replica.Read(ctx, q)
+		if err != nil && errors.Is(err, store.Overloaded) {
+			noteRejection(ctx, 0)
+		}
 		a.Deps, a.Signatures = s.shortenAndSign(&at, a.Entry, a.Deps, false)
 		at.wait.describe(&a.Proof)
 	}
@@ -153,7 +157,7 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 	}
 	var large largeWrite
 	if err == nil {
-		large, err = s.admitBytes(&at, r, work)
+		large, err = s.admitBytes(ctx, &at, r, work)
 	}
 	defer large.end()
 	if err == nil {

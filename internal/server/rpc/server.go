@@ -141,18 +141,14 @@ type Config struct {
 type Server struct {
 	*grpc.Server
 	kv    *kv
-	unary map[string]bool // by the full name of the method
+	meter *meter.Meter
 }
 
 // NewServer returns a server with these services. The caller may register more. It must end the
 // server with Stop, because GracefulStop waits for peers that may be unreachable.
 func NewServer(cfg Config) *Server {
-	s := &Server{unary: make(map[string]bool)}
-	m := &meter.Meter{
-		Memory: cfg.Memory, MaxCalls: int64(cfg.Limits.Calls), IsNode: isNode,
-		IsUnary: func(method string) bool { return s.unary[method] },
-	}
-	s.Server = grpc.NewServer(append(m.Options(),
+	s := &Server{meter: &meter.Meter{Memory: cfg.Memory, MaxCalls: int64(cfg.Limits.Calls), IsNode: isNode}}
+	s.Server = grpc.NewServer(append(s.meter.Options(),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 20 * time.Second, MaxConnectionIdle: 10 * time.Minute}),
 		grpc.WaitForHandlers(true),

@@ -2,20 +2,31 @@ package meter
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/protocol"
 )
 
+// A request that waits for memory stops its whole connection. So it waits for briefWait if that has other calls. Otherwise
+// it waits for longWait, which is less than the server's keepalive allows a connection to be silent.
+const (
+	briefWait = time.Second
+	longWait  = 40 * time.Second
+)
+
 // Call is an open call. Its handler releases each request, and charges each response before it is sent.
 type Call struct {
 	Conn *Conn
 
-	stream uint32
-	unary  bool
+	stream   uint32
+	kind     kind
+	slotless bool
 	// verdict gets the result of Admit. It is nil if there is nothing to wait for.
 	verdict chan error
+	// expected is set while the handler waits for a request.
+	expected atomic.Bool
 
 	// Guarded by the mu of the connection.
 	in, out messages
@@ -23,14 +34,20 @@ type Call struct {
 	requests, responses []int64
 	// prepaid is set if the current request was charged in full when it was announced. Otherwise its bytes are charged
 	// as they arrive.
-	prepaid    bool
+	prepaid bool
+	// lastSent is set when the client has sent its last frame.
+	lastSent bool
+	// incomplete is set while the call counts in Conn.incomplete.
 	incomplete bool
 	ended      bool
 }
 
-// Admit waits until the request of a unary call is announced, and returns an error if there is no memory for it.
-// The handler must then return without reading the request.
+// Admit returns an error if there is no slot for the call, or no memory for the request of a unary call. The handler
+// must then return without reading the request.
 func (c *Call) Admit(ctx context.Context) error {
+	if c.slotless {
+		return c.Conn.meter.tooManyCalls()
+	}
 	if c.verdict == nil {
 		return nil
 	}
@@ -42,8 +59,12 @@ func (c *Call) Admit(ctx context.Context) error {
 	}
 }
 
+// Expect notes that the handler of a streaming call waits for a request, until it calls Release.
+func (c *Call) Expect() { c.expected.Store(true) }
+
 // Release releases the oldest request.
 func (c *Call) Release() {
+	c.expected.Store(false)
 	c.Conn.mu.Lock()
 	defer c.Conn.mu.Unlock()
 	if len(c.requests) > 0 {
@@ -60,6 +81,7 @@ func (c *Call) TrySend(size int) bool {
 	}
 	charge := c.Conn.Account.Charge(int64(size))
 	if !c.Conn.memory.Take(charge) {
+		c.Conn.Rejected(charge)
 		return false
 	}
 	c.queue(charge)
@@ -83,14 +105,9 @@ func (c *Call) queue(charge int64) {
 	c.Conn.unsent.Add(1)
 }
 
-func (c *Call) releaseResponse() {
-	c.Conn.memory.Add(-pop(&c.responses))
-	c.Conn.unsent.Add(-1)
-}
-
 func (c *Call) releaseRequest() {
 	c.Conn.memory.Add(-pop(&c.requests))
-	if !c.unary {
+	if c.kind != unary {
 		c.Conn.streamed.Add(-1)
 	}
 }
@@ -101,43 +118,44 @@ func (c *Call) sent(b []byte) {
 		n, _, complete := c.out.scan(b)
 		b = b[n:]
 		if complete && len(c.responses) > 0 {
-			c.releaseResponse()
+			c.Conn.releaseResponse(&c.responses)
 		}
 	}
 }
 
 // receive charges the next bytes of the requests.
 func (c *Call) receive(b []byte) {
+	// gRPC gets b only afterwards. If b completes a request, the next one must not wait for its memory.
+	mayWait := true
 	for len(b) > 0 && !c.ended {
 		inside := c.in.left > 0
-		n, announced, _ := c.in.scan(b)
+		n, announced, complete := c.in.scan(b)
 		b = b[n:]
 		switch {
 		case announced:
-			c.announce(c.in.left)
+			c.announce(c.in.left, mayWait)
 		case inside && !c.prepaid && len(c.requests) > 0:
 			c.Conn.memory.Add(int64(n))
 			c.requests[len(c.requests)-1] += int64(n)
 		}
+		mayWait = mayWait && !complete
 	}
-	c.setIncomplete(c.in.left > 0 && !c.ended)
+	c.updateIncomplete()
 }
 
 // announce charges a request of size bytes in full, so that every request that is admitted can also be completed.
-// Without room for it, a unary call is rejected, unless it can wait without holding up other calls. A streaming call
-// cannot reject one of its requests, so it waits or exceeds the limit.
-func (c *Call) announce(size int64) {
-	c.setIncomplete(false)
+// If it gets no room, a unary call is rejected. A streaming call cannot reject one of its requests, so it exceeds the limit.
+func (c *Call) announce(size int64, mayWait bool) {
 	charge := messagePrefix + size
 	switch {
-	case size > protocol.MaxMessage: // gRPC rejects it
+	case c.slotless, size > protocol.MaxMessage: // the handler or gRPC rejects it
 		c.prepaid = false
 	case c.Conn.memory.Take(charge):
 		c.prepaid = true
 	default:
-		mayWait := !c.unary || len(c.Conn.calls) == 1
 		c.prepaid = mayWait && c.awaitMemory(charge)
-		if !c.prepaid {
+		if !c.prepaid && c.kind == unary {
+			c.Conn.Rejected(size)
 			c.decide(budget.Refused())
 		}
 	}
@@ -149,16 +167,23 @@ func (c *Call) announce(size int64) {
 		charge = 0
 	}
 	c.requests = append(c.requests, charge)
-	if !c.unary {
+	if c.kind != unary {
 		c.Conn.streamed.Add(1)
 	}
 }
 
-// awaitMemory stops reading the connection until it has taken n bytes. It returns false if the call has ended, or if the
+// awaitMemory stops reading the connection until it has taken n bytes. It gives up if the call ends, or if the
 // connection needs input to release memory.
 func (c *Call) awaitMemory(n int64) bool {
-	conn := c.Conn
-	for {
+	conn, limit := c.Conn, longWait
+	if len(conn.calls) > 1 {
+		if c.kind == unary {
+			return false
+		}
+		limit = briefWait
+	}
+	c.setIncomplete(false)
+	for end := time.Now().Add(limit); time.Now().Before(end); {
 		conn.mu.Unlock()
 		conn.SendReceipt()
 		<-time.After(budget.RetryInterval)
@@ -172,6 +197,7 @@ func (c *Call) awaitMemory(n int64) bool {
 			return false
 		}
 	}
+	return false
 }
 
 // decide sets the result of Admit, unless it has one.
@@ -180,6 +206,12 @@ func (c *Call) decide(err error) {
 	case c.verdict <- err:
 	default:
 	}
+}
+
+// updateIncomplete notes whether the client is in the middle of a request. gRPC delivers the only request of a call when
+// the client has also ended the stream.
+func (c *Call) updateIncomplete() {
+	c.setIncomplete(!c.ended && !c.lastSent && (c.kind != manyRequests || c.in.left > 0))
 }
 
 func (c *Call) setIncomplete(incomplete bool) {
@@ -198,12 +230,15 @@ func (c *Call) end() {
 		c.releaseRequest()
 	}
 	for len(c.responses) > 0 {
-		c.releaseResponse()
+		c.Conn.releaseResponse(&c.responses)
 	}
 	c.setIncomplete(false)
 	c.ended = true
 	delete(c.Conn.calls, c.stream)
-	if !c.Conn.fromNode {
+	switch {
+	case c.slotless:
+		c.Conn.slotless.Add(-1)
+	case !c.Conn.fromNode:
 		c.Conn.meter.calls.Add(-1)
 	}
 }

@@ -15,8 +15,10 @@ import (
 const (
 	// readBuffer is the size of the buffer that gRPC would have.
 	readBuffer = 32 << 10
-	// silenceLimit is how long a connection with an incomplete request may transfer no message.
+	// silenceLimit is how long a connection may transfer no message while the node waits for a request.
 	silenceLimit = 30 * time.Second
+	// maxSlotless is how many calls without a slot a connection may have whose rejection is not written yet.
+	maxSlotless = 64
 )
 
 // Conn is a connection with all that it holds.
@@ -33,6 +35,13 @@ type Conn struct {
 	reader    *bufio.Reader
 	// in is used by the goroutine that reads, and out by the one that writes.
 	in, out frames
+	// writes counts each beginning and each end of Write.
+	writes atomic.Uint64
+	// resume is when the connection may be read again after a rejection. It is nil without one.
+	resume atomic.Pointer[time.Time]
+	// These count the responses that are not written yet, the calls that are in the middle of a request, the requests of
+	// streaming calls, and the calls without a slot. They change with mu held.
+	unsent, incomplete, streamed, slotless atomic.Int64
 
 	mu    sync.Mutex
 	calls map[uint32]*Call // by stream; nil after Close
@@ -40,10 +49,9 @@ type Conn struct {
 	lastEnded uint32
 	// memory counts the messages of all calls in the Account.
 	memory budget.Balance
-	// unsent counts the responses that are not written yet, incomplete the requests that are arriving, and streamed the
-	// requests of streaming calls. They are atomic so that cut can read them.
-	unsent, incomplete, streamed atomic.Int64
-	// silence runs while a request is incomplete.
+	// orphans holds the charges of unwritten responses whose calls the client has reset.
+	orphans []int64
+	// silence runs while a call is incomplete.
 	silence  *stall.Timer
 	progress stall.Progress
 }
@@ -56,7 +64,7 @@ func newConn(m *Meter, raw net.Conn) *Conn {
 	c.out = frames{onData: c.dataSent, onEnd: c.serverEnded}
 	c.Account = m.Memory.Open(c.cut)
 	c.memory.Account = c.Account
-	c.silence = c.progress.AfterFunc(silenceLimit, func() { _ = c.Close() })
+	c.silence = c.progress.AfterFunc(silenceLimit, c.closeIfAwaited)
 	c.silence.Stop()
 	return c
 }
@@ -74,14 +82,44 @@ func (c *Conn) cut() bool {
 // or the window updates for a response.
 func (c *Conn) needsInput() bool { return c.incomplete.Load() > 0 || c.unsent.Load() > 0 }
 
+// closeIfAwaited closes a silent connection, unless it is the node that does not take the rest of its requests.
+func (c *Conn) closeIfAwaited() {
+	c.mu.Lock()
+	awaited := false
+	for _, call := range c.calls {
+		awaited = awaited || (call.incomplete && (call.kind != manyRequests || call.expected.Load()))
+	}
+	if !awaited && c.incomplete.Load() > 0 {
+		c.silence.Reset()
+	}
+	c.mu.Unlock()
+	if awaited {
+		_ = c.Close()
+	}
+}
+
 // AuthType implements credentials.AuthInfo.
 func (*Conn) AuthType() string { return "meter" }
 
 // FromNode reports whether the connection comes from another node.
 func (c *Conn) FromNode() bool { return c.fromNode }
 
-// Read waits if the next request has to wait for memory.
+// Rejected reports that the node had no room for a call with a message of size bytes. The connection then is not read
+// for a moment, or a client that ignores rejections would keep the node busy with more.
+func (c *Conn) Rejected(size int64) {
+	if !c.fromNode {
+		c.resume.Store(new(c.meter.pace(size)))
+	}
+}
+
+// Read waits after rejections, and while the next request has to wait for memory.
 func (c *Conn) Read(b []byte) (int, error) {
+	for c.slotless.Load() >= maxSlotless {
+		<-time.After(budget.RetryInterval)
+	}
+	if c.reader.Buffered() == 0 && c.resume.Load() != nil {
+		<-time.After(time.Until(*c.resume.Swap(nil)))
+	}
 	n, err := c.reader.Read(b)
 	c.in.scan(b[:n])
 	return n, err
@@ -89,8 +127,14 @@ func (c *Conn) Read(b []byte) (int, error) {
 
 // Write releases the responses that b completes. gRPC has freed them when it has copied them to b.
 func (c *Conn) Write(b []byte) (int, error) {
+	c.writes.Add(1)
+	defer c.writes.Add(1)
 	c.out.scan(b)
-	return c.Conn.Write(b)
+	n, err := c.Conn.Write(b)
+	if err != nil {
+		_ = c.Close() // gRPC leaves that to the reader, which may be waiting
+	}
+	return n, err
 }
 
 // Close releases all that the connection holds.
@@ -100,23 +144,33 @@ func (c *Conn) Close() error {
 	for _, call := range c.calls {
 		call.end()
 	}
-	c.calls = nil
+	c.calls, c.orphans = nil, nil
 	c.mu.Unlock()
 	return c.Conn.Close()
 }
 
-// open returns the call of the frame that was read last, or nil if there is no slot for it.
-func (c *Conn) open(unary bool) *Call {
+// open returns the call of the frame that was read last.
+func (c *Conn) open(k kind) *Call {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.calls == nil || (!c.fromNode && !c.meter.takeSlot(len(c.calls)+1)) {
-		return nil
-	}
-	call := &Call{Conn: c, stream: c.in.stream(), unary: unary}
-	if unary && !c.fromNode && c.lastEnded != call.stream {
-		call.verdict = make(chan error, 1)
+	call := &Call{Conn: c, stream: c.in.stream(), kind: k, ended: c.calls == nil}
+	if call.ended {
+		return call
 	}
 	c.calls[call.stream] = call
+	if c.fromNode {
+		return call
+	}
+	if !c.meter.takeSlot(len(c.calls)) {
+		call.slotless = true
+		c.slotless.Add(1)
+		c.Rejected(0)
+	}
+	call.lastSent = c.lastEnded == call.stream
+	if k == unary && !call.lastSent {
+		call.verdict = make(chan error, 1)
+	}
+	call.updateIncomplete()
 	return call
 }
 
@@ -144,13 +198,37 @@ func (c *Conn) clientEnded(stream uint32, reset bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lastEnded = stream
-	switch call := c.calls[stream]; {
+	call := c.calls[stream]
+	switch {
 	case call == nil:
 	case reset:
+		if len(c.orphans) == 0 && len(call.responses) > 0 {
+			c.releaseOrphansWhenIdle()
+		}
+		c.orphans, call.responses = append(c.orphans, call.responses...), nil
 		call.end()
-	default:
+	case !c.fromNode:
+		call.lastSent = true
+		call.updateIncomplete()
 		call.decide(nil) // without a request, gRPC has the error
 	}
+}
+
+// releaseOrphansWhenIdle releases the orphans once gRPC has stopped writing for a moment. It drops them only when
+// their turn comes, and nothing on the wire shows that.
+func (c *Conn) releaseOrphansWhenIdle() {
+	before := c.writes.Load()
+	time.AfterFunc(budget.RetryInterval, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if len(c.orphans) > 0 && (before%2 == 1 || c.writes.Load() != before) {
+			c.releaseOrphansWhenIdle()
+			return
+		}
+		for len(c.orphans) > 0 {
+			c.releaseResponse(&c.orphans)
+		}
+	})
 }
 
 func (c *Conn) serverEnded(stream uint32, _ bool) {
@@ -163,6 +241,12 @@ func (c *Conn) serverEnded(stream uint32, _ bool) {
 
 // The following methods must be called with mu held.
 
+// releaseResponse releases the first response of a queue.
+func (c *Conn) releaseResponse(queue *[]int64) {
+	c.memory.Add(-pop(queue))
+	c.unsent.Add(-1)
+}
+
 // moved notes that n bytes of messages were transferred.
 func (c *Conn) moved(n int) {
 	c.Account.Moved(n)
@@ -171,7 +255,7 @@ func (c *Conn) moved(n int) {
 	}
 }
 
-// countIncomplete adds to the number of incomplete requests.
+// countIncomplete adds to the number of incomplete calls.
 func (c *Conn) countIncomplete(n int64) {
 	switch c.incomplete.Add(n) {
 	case 0:

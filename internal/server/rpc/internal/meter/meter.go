@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -20,12 +21,19 @@ import (
 	"google.golang.org/grpc/tap"
 
 	"github.com/dialkv/dialkv/internal/budget"
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
 
 // maxHeaders limits the metadata of a call, which is not charged.
 const maxHeaders = 16 << 10
+
+// All connections together may have wastedRate bytes rejected per second, of which a call counts as at least
+// wastedCall. So a single client hardly pauses after a rejection, and each of a crowd pauses for up to maxPause.
+const (
+	wastedRate = 64 << 20
+	wastedCall = 16 << 10
+	maxPause   = time.Second
+)
 
 // Meter holds the limits of a server.
 type Meter struct {
@@ -35,21 +43,42 @@ type Meter struct {
 	MaxCalls int64
 	// IsNode reports whether a connection comes from another node. Its calls and requests are not limited.
 	IsNode func(remote net.Addr) bool
-	// IsUnary reports whether a method is unary. Its handler must call Call.Admit.
-	IsUnary func(method string) bool
 
 	calls atomic.Int64
-	// tooMany is the status of a call above MaxCalls.
-	tooMany error
+	kinds map[string]kind // by the full name of the method
+
+	mu sync.Mutex
+	// paced is when the rejections so far are within wastedRate.
+	paced time.Time
+}
+
+// kind says how many messages the calls of a method have.
+type kind int
+
+const (
+	manyRequests kind = iota // also of an unknown method
+	unary
+	oneRequest // and many responses
+)
+
+// Register tells the meter the methods of a service. Their handlers must begin with Call.Admit.
+func (m *Meter) Register(service *grpc.ServiceDesc) {
+	if m.kinds == nil {
+		m.kinds = make(map[string]kind)
+	}
+	prefix := "/" + service.ServiceName + "/"
+	for _, method := range service.Methods {
+		m.kinds[prefix+method.MethodName] = unary
+	}
+	for _, stream := range service.Streams {
+		if !stream.ClientStreams {
+			m.kinds[prefix+stream.StreamName] = oneRequest
+		}
+	}
 }
 
 // Options returns the options that make a server use the meter. The listener must have done TLS already.
 func (m *Meter) Options() []grpc.ServerOption {
-	m.tooMany = protocol.Status(&store.Error{
-		Code: store.Overloaded, RetryAfter: 100 * time.Millisecond,
-		Msg: fmt.Sprintf("this node has %d open gRPC calls, which is the limit for its --memory", m.MaxCalls),
-		Try: "fewer calls and watches at a time, or more --memory",
-	})
 	return []grpc.ServerOption{
 		grpc.Creds(handshake{insecure.NewCredentials(), m}),
 		grpc.InTapHandle(m.open),
@@ -79,14 +108,29 @@ func CallOf(ctx context.Context) *Call {
 	return call
 }
 
-// open begins a call whose headers have arrived, or rejects it before it has a goroutine.
+// open begins a call whose headers have arrived. It leaves a rejection to the handler, because after an error from here
+// gRPC keeps the call's context until its deadline.
 func (m *Meter) open(ctx context.Context, info *tap.Info) (context.Context, error) {
 	p, _ := peer.FromContext(ctx)
-	call := p.AuthInfo.(*Conn).open(m.IsUnary(info.FullMethodName))
-	if call == nil {
-		return ctx, m.tooMany
+	return context.WithValue(ctx, callKey{}, p.AuthInfo.(*Conn).open(m.kinds[info.FullMethodName])), nil
+}
+
+func (m *Meter) tooManyCalls() error {
+	return &store.Error{
+		Code: store.Overloaded, RetryAfter: 100 * time.Millisecond,
+		Msg: fmt.Sprintf("this node has %d open gRPC calls, which is the limit for its --memory", m.MaxCalls),
+		Try: "fewer calls and watches at a time, or more --memory",
 	}
-	return context.WithValue(ctx, callKey{}, call), nil
+}
+
+// pace counts a rejection, and returns when its connection may be read again.
+func (m *Meter) pace(size int64) time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Now()
+	pause := max(m.paced.Sub(now), 0) + time.Duration(max(size, wastedCall))*time.Second/wastedRate
+	m.paced = now.Add(min(pause, maxPause))
+	return m.paced
 }
 
 // takeSlot counts a new call of a connection that then has held calls, and reports whether it is admitted.

@@ -1,0 +1,143 @@
+package rpc
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+// frameClient sends frames that grpc-go would not send. It ignores errors, because the server may close it at any time.
+type frameClient struct {
+	*http2.Framer
+	conn net.Conn
+}
+
+func (p *pooled) connectFrames() frameClient {
+	conn, err := p.dial(p.t.Context(), "")
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	c := frameClient{http2.NewFramer(conn, nil), conn}
+	_, _ = io.WriteString(conn, http2.ClientPreface)
+	_ = c.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1 << 30})
+	_ = c.WriteWindowUpdate(0, 1<<30)
+	return c
+}
+
+// drain reads all frames, and returns a channel that is closed with the connection.
+func (c frameClient) drain() <-chan struct{} {
+	closed := make(chan struct{})
+	go func() {
+		defer close(closed)
+		_, _ = io.Copy(io.Discard, c.conn)
+	}()
+	return closed
+}
+
+func (c frameClient) open(stream uint32, method string) {
+	var block bytes.Buffer
+	encoder := hpack.NewEncoder(&block)
+	for _, h := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":path", method}, {":authority", "n1"}, {"content-type", "application/grpc"}} {
+		_ = encoder.WriteField(hpack.HeaderField{Name: h[0], Value: h[1], Sensitive: true})
+	}
+	_ = c.WriteHeaders(http2.HeadersFrameParam{StreamID: stream, BlockFragment: block.Bytes(), EndHeaders: true})
+}
+
+// send sends messages in full frames, as gRPC's C core does: a frame may end one message and begin the next.
+func (c frameClient) send(stream uint32, pause time.Duration, messages ...proto.Message) {
+	var data []byte
+	for _, m := range messages {
+		data = binary.BigEndian.AppendUint32(append(data, 0), uint32(proto.Size(m)))
+		data, _ = proto.MarshalOptions{}.MarshalAppend(data, m)
+	}
+	for frame := range slices.Chunk(data, 16<<10) {
+		_ = c.WriteData(stream, false, frame)
+		<-time.After(pause)
+	}
+}
+
+func TestCallWhoseStreamDoesNotEndIsClosed(t *testing.T) {
+	for _, method := range []string{kvpb.KV_Write_FullMethodName, kvpb.KV_Watch_FullMethodName} {
+		for _, requests := range [][]proto.Message{nil, {largePut()}} {
+			onPooled(t, Limits{}, func(t *testing.T, p *pooled) {
+				c, began := p.connectFrames(), time.Now()
+				closed := c.drain()
+				c.open(1, method)
+				c.send(1, time.Millisecond, requests...)
+				<-closed
+				if took := time.Since(began).Round(time.Second); took != 30*time.Second {
+					t.Errorf("%s with %d requests is closed after %v", method, len(requests), took)
+				}
+			})
+		}
+	}
+}
+
+// gRPC keeps the response of a call that was reset until its writer gets to it.
+func TestResetCallsCountUntilTheClientReads(t *testing.T) {
+	onPooled(t, Limits{}, func(t *testing.T, p *pooled) {
+		c := p.connectFrames()
+		defer c.conn.Close()
+		for stream := uint32(1); stream < 10; stream += 2 {
+			c.open(stream, kvpb.KV_Read_FullMethodName)
+			c.send(stream, 0, &kvpb.ReadRequest{Keyspace: "ks", Shard: 1, Key: keyOf(newFake(), 1)})
+			_ = c.WriteData(stream, true, nil)
+			synctest.Wait()
+			_ = c.WriteRSTStream(stream, http2.ErrCodeCancel)
+			<-time.After(time.Second)
+		}
+		if used := p.memory.Used(); used < mib {
+			t.Errorf("only %d bytes are charged", used)
+		}
+		c.drain()
+		<-time.After(time.Second)
+		if used := p.memory.Used(); used != 0 {
+			t.Errorf("%d bytes are charged after the client has read", used)
+		}
+	})
+}
+
+// The first messages of the four connections fill the budget.
+func TestMessagesThatShareAFrameDoNotWaitForEachOther(t *testing.T) {
+	onPooled(t, Limits{}, func(t *testing.T, p *pooled) {
+		var applied atomic.Int32
+		p.write = func(context.Context, store.Command) (store.Result, error) {
+			applied.Add(1)
+			return store.Result{}, nil
+		}
+		put := func(id uint64) proto.Message {
+			return &kvpb.ManyRequest{Id: id, Call: &kvpb.ManyRequest_Write{Write: largePut()}}
+		}
+		var senders sync.WaitGroup
+		for range 4 {
+			senders.Go(func() {
+				c := p.connectFrames()
+				defer c.conn.Close()
+				c.drain()
+				c.open(1, kvpb.KV_Many_FullMethodName)
+				c.send(1, time.Millisecond, put(1), put(2))
+				<-time.After(time.Second)
+			})
+		}
+		began := time.Now()
+		senders.Wait()
+		if n, took := applied.Load(), time.Since(began); n != 8 || took > 2*time.Second {
+			t.Errorf("%d of 8 writes were applied in %v", n, took)
+		}
+	})
+}
