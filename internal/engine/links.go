@@ -135,6 +135,9 @@ func Hollow(row []byte) ([]byte, []Link, error) {
 	return assemble(nil, row, func(Link, []byte) error { return nil })
 }
 
+// LargeRow is the size above which only a few linked rows are read at a time.
+const LargeRow = 64 << 10
+
 // A read of a large row for a client waits for its turn for readPatience. Each has a goroutine with a large stack, so
 // only waitersPerTurn may wait for each slot of Engine.largeReads.
 const (
@@ -149,7 +152,7 @@ func tooManyLargeReads() error {
 // inTurn calls read for a linked row. It limits how many large rows are read at a time, and so the memory of responses
 // that no budget counts yet. If mayFail is set, it returns Overloaded instead of waiting for long or behind many others.
 func (e *Engine) inTurn(row []byte, mayFail bool, read func() error) error {
-	if _, _, size, _ := parseLinks(row); size <= 64<<10 {
+	if _, _, size, _ := parseLinks(row); size <= LargeRow {
 		return read()
 	}
 	var expired <-chan time.Time

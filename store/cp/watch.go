@@ -8,6 +8,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/feed/keyindex"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -240,8 +241,12 @@ func (c *cursor) readView(v *kvstate.View, f feed.Filter, until uint64) (changes
 			changes = append(changes, change)
 		}
 		c.next, count = row.Revision+1, count+1
+		before := size
 		for _, e := range row.Events {
 			size += len(e.Key) + len(e.Value)
+		}
+		if size-before > engine.LargeRow && c.next <= until {
+			return changes, nil // it would otherwise hold this change while it waits for its turn to read the next
 		}
 	}
 	c.next = until + 1
