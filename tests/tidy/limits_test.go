@@ -84,8 +84,15 @@ var statedLimits = map[string][]struct{ text, dir, names string }{
 		{"| `clients` | # |", "internal/link", "maxClients"},
 		{"| `api` | # to #,", nodeDir + "/internal/frontends", "minAPIConns maxAPIConns"},
 		{"| `redis` | # |", "internal/frontend/redis", "MaxConns"},
-		{"Messages of up to # are never rejected", "internal/budget", "Small"},
-		{"their watches that size is #.", "internal/server/rpc", "smallAnswer"},
+		{"Its first # do not count", "internal/budget", "Small"},
+	},
+	"SECURITY.md": {
+		{"Messages of up to #, and", "internal/budget", "SmallMessage"},
+		{"transferred less than # in", "internal/budget", "progressBytes"},
+		{"| # per gRPC stream,", "internal/server/rpc", "maxInFlight"},
+		{"and # for HTTP |", "internal/frontend/httpapi", "maxRequests"},
+		{"| # more than the HTTP watches", "internal/frontend/httpapi", "maxTransfers"},
+		{"gRPC call are limited to #.", "internal/server/rpc/internal/meter", "maxHeaders"},
 	},
 	"docs/compatibility.md": {
 		{"| more than # groups in a keyspace |", catalogDir, "maxOldGroups"},

@@ -50,7 +50,7 @@ type steady struct {
 
 func (s steady) Read(b []byte) (int, error) {
 	n, err := s.Reader.Read(b[:min(len(b), 2000)])
-	time.Sleep(time.Duration(n) * time.Second / time.Duration(s.rate))
+	<-time.After(time.Duration(n) * time.Second / time.Duration(s.rate))
 	return n, err
 }
 

@@ -158,7 +158,7 @@ func TestTooManyRequestsAreRefused(t *testing.T) {
 	a := start(t, 3)
 	a.Isolate("n1")
 	var all sync.WaitGroup
-	refused := make(chan answer, 700)
+	refused := make(chan answer, 1000) // each has a connection of its own, so 768 are admitted
 	for range cap(refused) {
 		all.Go(func() {
 			if got := a.at("n1", "", "GET", "/keyspaces/orders/keys/k", "Kv-Timeout: 5s"); got.Code == "Overloaded" {
