@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -240,7 +241,7 @@ func TestUnreadCallsAndWatchesCountUntilTheyEnd(t *testing.T) {
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		callUnread(ctx, cc, 2, method, request)
-		await(t, method+" does not count", func() bool { return c.buffered() >= 2*store.MaxValue })
+		await(t, method+" does not count", func() bool { return c.buffered() >= 2*store.MaxValue-budget.Small })
 		cancel()
 		await(t, method+" still counts after its end", func() bool { return c.buffered() == 0 })
 	}

@@ -106,7 +106,7 @@ func TestLargeWritesAreShedWhenTheirMemoryIsTaken(t *testing.T) {
 					t.Errorf("an admitted write: %v, %v", r, err)
 				}
 			}
-			synctest.Wait()
+			<-time.After(time.Second) // the connection pauses after a rejection
 		}
 	})
 }
