@@ -117,7 +117,7 @@ type failsToOpen struct {
 
 func (d failsToOpen) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	if strings.HasSuffix(name, ".snap") && d.armed.Swap(false) {
-		return nil, syscall.EMFILE
+		return nil, syscall.EIO
 	}
 	return d.FS.Open(name, opts...)
 }
