@@ -1,7 +1,7 @@
 // Package budget decides what a node holds for each connection of its clients: memory, with a [Budget], and
 // slots for calls and watches, with [Admits].
 //
-// One rule applies to all of them. Below the node's limit, a connection gets what it asks for, up to a limit of its own.
+// One rule applies to both. While the node is below its limit, each connection may grow up to a limit of its own.
 // At the node's limit, the connections that hold most give way: they get no more, while those that hold little may
 // exceed the limit. Memory is also taken back, by closing connections.
 package budget

@@ -67,7 +67,8 @@ func TestLogsFollowTheWriteRate(t *testing.T) {
 		overwrite(e, 80*mib, 10*mib)
 		created, reused := disk.created.Load(), disk.reused.Load()
 		overwrite(e, 130*mib, 10*mib)
-		if created, reused = disk.created.Load()-created, disk.reused.Load()-reused; created != 0 || reused != 4 {
+		created, reused = disk.created.Load()-created, disk.reused.Load()-reused
+		if created != 0 || reused != 4 {
 			t.Errorf("a heavy load of four memtables created %d logs and reused %d", created, reused)
 		}
 
@@ -79,7 +80,8 @@ func TestLogsFollowTheWriteRate(t *testing.T) {
 				t.Errorf("under a light load the logs take %d bytes", got)
 			}
 		}
-		if created = disk.created.Load() - created; created != 0 {
+		created = disk.created.Load() - created
+		if created != 0 {
 			t.Errorf("a steady light load created %d logs instead of reusing them", created)
 		}
 	})

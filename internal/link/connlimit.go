@@ -112,7 +112,8 @@ func (l *ConnLimit) take(c *LimitedConn) (silent *LimitedConn, ok bool) {
 		l.open = make(map[*LimitedConn]struct{})
 	}
 	if len(l.open) >= l.Max || !l.Budget.take() {
-		if silent = l.toReplace(c.clientHost()); silent == nil {
+		silent = l.toReplace(c.clientHost())
+		if silent == nil {
 			return nil, false
 		}
 		delete(l.open, silent)

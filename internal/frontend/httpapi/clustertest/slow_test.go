@@ -107,7 +107,8 @@ func TestClientsThatStopSendingAreCutOff(t *testing.T) {
 	}
 	for range 4 {
 		got := <-answers
-		if delete(waiting, got.client); got.status != 0 { // its connection is closed
+		delete(waiting, got.client)
+		if got.status != 0 { // its connection is closed
 			t.Errorf("a client that has stopped is answered %d", got.status)
 		}
 	}
