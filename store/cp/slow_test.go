@@ -169,54 +169,6 @@ func TestNewGroupDoesNotWaitForALongTimeout(t *testing.T) {
 	})
 }
 
-func TestStalledLeaderStepsDownOnlyIfOthersCanLead(t *testing.T) {
-	for _, tt := range []struct {
-		size, stalled, dead int
-		stepsDown, commits  bool
-	}{
-		{size: 3, stalled: 1, commits: true},
-		{size: 3, stalled: 2, stepsDown: true},
-		{size: 3, stalled: 1, dead: 1},
-		{size: 5, stalled: 2, commits: true},
-		{size: 5, stalled: 3, stepsDown: true},
-		{size: 5, stalled: 2, dead: 1, stepsDown: true},
-		{size: 5, stalled: 2, dead: 2},
-	} {
-		onSlowCluster(t, fmt.Sprintf("%d stalled and %d dead of %d", tt.stalled, tt.dead, tt.size), tt.size, func(t *testing.T, c slowCluster) {
-			var rules []link.Rule
-			for _, m := range c.followers[:tt.stalled] {
-				rules = append(rules, link.Rule{From: c.first.name, To: m.name, MTU: 1400})
-			}
-			for _, m := range c.followers[tt.stalled:][:tt.dead] {
-				c.crash(m)
-			}
-			c.setRules(rules...)
-			unchanged := keepsLeading(t, c.first)
-
-			if err := c.first.putSize(t, 4000, time.Second); (err == nil) != tt.commits {
-				t.Errorf("the large write: %v", err)
-			}
-
-			if tt.stepsDown {
-				c.wantWrite(t, 6*time.Second)
-				if err := c.leader().replica.Transfer(t.Context(), c.first.name); !errors.Is(err, store.Unavailable) {
-					t.Errorf("a transfer back during the fault: %v", err)
-				}
-				c.heal()
-				if err := c.leader().replica.Transfer(t.Context(), c.first.name); err != nil {
-					t.Errorf("a transfer back after the fault: %v", err)
-				}
-				return
-			}
-			time.Sleep(15 * time.Second)
-			unchanged()
-			if s := c.first.replica.Stalls(); len(s.Followers) != tt.stalled || (s.Commit < 10*time.Second) != tt.commits {
-				t.Errorf("the leader reports %+v", s)
-			}
-		})
-	}
-}
-
 func TestGroupReplacesConnectionsThatDieSilently(t *testing.T) {
 	onSlowCluster(t, "all", 3, func(t *testing.T, c slowCluster) {
 		c.setRules(link.Rule{From: link.Any, To: link.Any, Forgotten: time.Now()})

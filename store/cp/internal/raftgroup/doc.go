@@ -122,9 +122,9 @@
 // the configured lease, or as the next item says. Test: TestLeaderWithoutAMajorityStepsDownAtOnce.
 //
 // Liveness. A leader whose entries do not get through steps down, and for a while asks for no pre-votes
-// (timers.LostMajority). Raft counts heartbeats as progress. Invariant: the voters that respond are a majority
-// without it, and an entry that is still arriving counts as progress. Tests:
-// TestStalledLeaderStepsDownOnlyIfOthersCanLead, TestLargestValueIsSentOnceOnSlowHardware.
+// (timers.LostMajority). Raft counts heartbeats as progress. Invariant: an entry that is still arriving counts as
+// progress, and the member campaigns again if no other does. Tests: TestStalledLeaderStepsDown,
+// TestStalledLeaderWithoutASuccessorBacksOff, TestLargestValueIsSentOnceOnSlowHardware.
 //
 // Liveness. A campaign lasts longer after slow requests and failed campaigns (timers.Backoff), because it needs six
 // syncs. Voters wait for its outcome (timers.Abstains).

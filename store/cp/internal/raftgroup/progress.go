@@ -13,64 +13,9 @@ import (
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
 )
 
-// Leadership follows progress. A leader stays as long as its entries reach a majority, however slowly, and a
-// campaign gets as much time as the hardware needs.
-
-const (
-	// maxBackoff limits the extension of a campaign. A campaign needs six syncs in a row, and each may have to wait
-	// for a sync of another group.
-	maxBackoff = 6 * time.Second
-	// abstention is the number of election timeouts for which a stalled leader leaves the election to the others.
-	abstention = 16
-)
-
-// followerStatus is what a leader knows about the other voters.
-type followerStatus struct {
-	// responding is true if the voters that respond to heartbeats are a majority with the leader, and dispensable
-	// if they are one without it.
-	responding, dispensable bool
-	// stalled is how long too few of them have taken entries for a commit.
-	stalled time.Duration
-}
-
-// followers returns the status of the other voters. It is meaningful only while this replica leads.
-func (t *timers) followers() (s followerStatus) {
-	term, voters := t.LeadsIn(), t.Voters()
-	stalls := make([]time.Duration, 0, 8)
-	for _, name := range voters {
-		if name == t.inst.node {
-			stalls = append(stalls, 0)
-		} else if t.responds(name, term) {
-			stalls = append(stalls, t.net.Stalled(name, term))
-		}
-	}
-	half := len(voters) / 2
-	if s.responding, s.dispensable = len(stalls) > half, len(stalls)-1 > half; s.responding {
-		slices.Sort(stalls)
-		s.stalled = stalls[half]
-	}
-	return s
-}
-
-// responds reports whether a member has responded within the lease and one heartbeat interval.
-func (t *timers) responds(member string, term uint64) bool {
-	return t.net.Answered(member, term, t.timing.Lease+t.beatEvery())
-}
-
-// LostMajority reports whether this replica leads and must step down: either no majority responds, or its entries
-// do not get through and the other voters can elect a leader without it. It records the latter for Abstains.
-func (t *timers) LostMajority() bool {
-	if !t.inst.leads() {
-		return false
-	}
-	s := t.followers()
-	yields := s.stalled > 0 && s.dispensable
-	if yields {
-		t.yieldedAt.Store(new(time.Now()))
-		t.mux.stalled.Store(true)
-	}
-	return yields || !s.responding
-}
+// maxExtension limits the extension of a campaign. A campaign needs six syncs in a row, and each may have to wait
+// for a sync of another group.
+const maxExtension = 6 * time.Second
 
 // Receiving counts the arriving entries of the leader as a heartbeat. On a congested link, the connection of the
 // heartbeats may pause for seconds while others advance.
@@ -78,14 +23,6 @@ func (t *timers) Receiving(from string) {
 	if ra := t.inst.raft.Load(); ra != nil && leaderOf(ra) == from {
 		t.beatAt.Store(new(time.Now()))
 	}
-}
-
-// Abstains reports whether this replica must not campaign yet. After it has voted for another, slow voters may still
-// be storing their votes. After it has stepped down because its entries did not get through, it has the longest log
-// and would win again.
-func (t *timers) Abstains() bool {
-	within := func(at *time.Time, d time.Duration) bool { return at != nil && time.Since(*at) < d }
-	return within(t.inst.votedAt.Load(), 2*t.slowness()) || within(t.yieldedAt.Load(), abstention*t.timing.Election+2*t.electionTimeout())
 }
 
 // slowness returns the greatest raftnet.Mux.Slowness of the members.
@@ -107,9 +44,9 @@ func (t *timers) Backoff() time.Duration {
 	led := t.ledTerm.Load()
 	failed := min(ra.CurrentTerm()-led, 8)
 	if failed <= 1 && t.inst.transferIn.Load() == led && ra.State() == raft.Candidate {
-		return maxBackoff
+		return maxExtension
 	}
-	return min(t.timing.Election<<failed-t.timing.Election+6*t.slowness(), maxBackoff)
+	return min(t.timing.Election<<failed-t.timing.Election+6*t.slowness(), maxExtension)
 }
 
 // Campaigns implements raftnet.Member.
@@ -147,28 +84,6 @@ func (t *timers) restartTimer(ra *raft.Raft, election time.Duration) {
 		conf.HeartbeatTimeout += step
 		_ = t.reload(ra, conf) // after an error the old timer still expires
 	}
-}
-
-// Stalls says how long the work of a member has made no progress: see cp.Stalls.
-type Stalls struct {
-	Commit    time.Duration
-	Followers map[string]time.Duration
-	Disk      time.Duration
-}
-
-// Stalls returns the member's current stalls. It is cheap and never blocks.
-func (g *Group) Stalls() Stalls {
-	s, term := Stalls{Disk: g.dog.idle()}, g.timers.LeadsIn()
-	if term == 0 {
-		return s
-	}
-	s.Commit, s.Followers = g.timers.followers().stalled, make(map[string]time.Duration)
-	for _, name := range g.timers.others() {
-		if stalled := g.timers.net.Stalled(name, term); stalled > 0 && g.timers.responds(name, term) {
-			s.Followers[name] = stalled
-		}
-	}
-	return s
 }
 
 // MaxSilence is how long work may go without Progress before it counts as stalled: two attempts.

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
 )
 
@@ -42,8 +43,10 @@ type timers struct {
 	verifying  atomic.Bool               // Raft is being asked whether it still leads
 	// ledTerm is the last term whose leader this replica has known, or its term at the start.
 	ledTerm atomic.Uint64
-	// yieldedAt is when this replica last stepped down because its entries did not get through.
-	yieldedAt atomic.Pointer[time.Time]
+	// contested is noted while a leader is known, and when a term begins. seenTerm is the last term that it has seen.
+	contested stall.Progress
+	seenTerm  atomic.Uint64
+	resigned  atomic.Pointer[resignation] // nil if this replica has never stepped down
 
 	reloading sync.Mutex    // held while Raft's configuration is changed
 	current   time.Duration // Raft's heartbeat time-out; 0 until it was changed
@@ -74,8 +77,11 @@ func (t *timers) heartbeatTimeout() time.Duration {
 // electionTimeout is how long a campaign lasts: its two rounds may each need a new
 // connection.
 func (t *timers) electionTimeout() time.Duration {
-	return t.timing.Election + 4*t.roundTrip() + t.Backoff()
+	return t.retryTimeout() + t.Backoff()
 }
+
+// retryTimeout is the least time between a lost campaign and the next one.
+func (t *timers) retryTimeout() time.Duration { return t.timing.Election + 4*t.roundTrip() }
 
 // CheckTimeouts adjusts Raft's time-outs and returns after which time to call it again.
 func (t *timers) CheckTimeouts() time.Duration {
@@ -87,8 +93,13 @@ func (t *timers) CheckTimeouts() time.Duration {
 }
 
 func (t *timers) adjustTimeouts(ra *raft.Raft) time.Duration {
-	if term := ra.CurrentTerm(); leaderOf(ra) != "" {
+	term, led := ra.CurrentTerm(), leaderOf(ra) != ""
+	if led {
 		t.ledTerm.Store(term)
+	}
+	before := t.seenTerm.Swap(term)
+	if led || term != before {
+		t.contested.Note()
 	}
 	switch state := ra.State(); {
 	case t.fastTimers.Load() > 0:

@@ -156,7 +156,7 @@ func (g *Group) completeTransfer(ctx context.Context, ra *raft.Raft, next succes
 func (g *Group) awaitDeposed(ctx context.Context, ra *raft.Raft, err error) bool {
 	deposed := func() bool { return ra.State() != raft.Leader }
 	if err.Error() == "leadership transfer timeout" { // Raft has no error value for it
-		g.inst.awaitChange(ctx, maxBackoff/2, deposed)
+		g.inst.awaitChange(ctx, maxExtension/2, deposed)
 	}
 	return deposed()
 }
