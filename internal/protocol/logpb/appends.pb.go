@@ -25,19 +25,77 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// The AppendEntriesRequest of hashicorp/raft, with its group.
+type Election_Kind int32
+
+const (
+	Election_KIND_UNSPECIFIED   Election_Kind = 0
+	Election_KIND_PRE_VOTE      Election_Kind = 1
+	Election_KIND_VOTE          Election_Kind = 2
+	Election_KIND_TRANSFER_VOTE Election_Kind = 3 // for the successor in a transfer of leadership
+	Election_KIND_TIMEOUT_NOW   Election_Kind = 4
+)
+
+// Enum value maps for Election_Kind.
+var (
+	Election_Kind_name = map[int32]string{
+		0: "KIND_UNSPECIFIED",
+		1: "KIND_PRE_VOTE",
+		2: "KIND_VOTE",
+		3: "KIND_TRANSFER_VOTE",
+		4: "KIND_TIMEOUT_NOW",
+	}
+	Election_Kind_value = map[string]int32{
+		"KIND_UNSPECIFIED":   0,
+		"KIND_PRE_VOTE":      1,
+		"KIND_VOTE":          2,
+		"KIND_TRANSFER_VOTE": 3,
+		"KIND_TIMEOUT_NOW":   4,
+	}
+)
+
+func (x Election_Kind) Enum() *Election_Kind {
+	p := new(Election_Kind)
+	*p = x
+	return p
+}
+
+func (x Election_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Election_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_log_v1_appends_proto_enumTypes[0].Descriptor()
+}
+
+func (Election_Kind) Type() protoreflect.EnumType {
+	return &file_log_v1_appends_proto_enumTypes[0]
+}
+
+func (x Election_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Election_Kind.Descriptor instead.
+func (Election_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_log_v1_appends_proto_rawDescGZIP(), []int{1, 0}
+}
+
+// The AppendEntriesRequest of hashicorp/raft, or a request of an election, with its group.
 type Append struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // of this message on its connection
-	Keyspace      uint64                 `protobuf:"varint,2,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
-	Shard         uint32                 `protobuf:"varint,3,opt,name=shard,proto3" json:"shard,omitempty"`
-	Lineage       uint64                 `protobuf:"varint,4,opt,name=lineage,proto3" json:"lineage,omitempty"` // see State
-	Header        *AppendHeader          `protobuf:"bytes,5,opt,name=header,proto3" json:"header,omitempty"`
-	Term          uint64                 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
-	PrevIndex     uint64                 `protobuf:"varint,7,opt,name=prev_index,json=prevIndex,proto3" json:"prev_index,omitempty"`
-	PrevTerm      uint64                 `protobuf:"varint,8,opt,name=prev_term,json=prevTerm,proto3" json:"prev_term,omitempty"`
-	Commit        uint64                 `protobuf:"varint,9,opt,name=commit,proto3" json:"commit,omitempty"`
-	Entries       []*AppendEntry         `protobuf:"bytes,10,rep,name=entries,proto3" json:"entries,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Number    uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // of this message on its connection
+	Keyspace  uint64                 `protobuf:"varint,2,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
+	Shard     uint32                 `protobuf:"varint,3,opt,name=shard,proto3" json:"shard,omitempty"`
+	Lineage   uint64                 `protobuf:"varint,4,opt,name=lineage,proto3" json:"lineage,omitempty"` // see State
+	Header    *AppendHeader          `protobuf:"bytes,5,opt,name=header,proto3" json:"header,omitempty"`
+	Term      uint64                 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
+	PrevIndex uint64                 `protobuf:"varint,7,opt,name=prev_index,json=prevIndex,proto3" json:"prev_index,omitempty"`
+	PrevTerm  uint64                 `protobuf:"varint,8,opt,name=prev_term,json=prevTerm,proto3" json:"prev_term,omitempty"`
+	Commit    uint64                 `protobuf:"varint,9,opt,name=commit,proto3" json:"commit,omitempty"`
+	Entries   []*AppendEntry         `protobuf:"bytes,10,rep,name=entries,proto3" json:"entries,omitempty"`
+	// If set, the message is no append, and prev_index and prev_term name the candidate's last entry. The field shard
+	// then names no group, so a release without this field refuses the message.
+	Election      *Election `protobuf:"bytes,11,opt,name=election,proto3" json:"election,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -142,6 +200,66 @@ func (x *Append) GetEntries() []*AppendEntry {
 	return nil
 }
 
+func (x *Append) GetElection() *Election {
+	if x != nil {
+		return x.Election
+	}
+	return nil
+}
+
+// A request of an election. In its answer, success means that the vote is granted.
+type Election struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          Election_Kind          `protobuf:"varint,1,opt,name=kind,proto3,enum=dialkv.log.v1.Election_Kind" json:"kind,omitempty"`
+	Shard         uint32                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Election) Reset() {
+	*x = Election{}
+	mi := &file_log_v1_appends_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Election) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Election) ProtoMessage() {}
+
+func (x *Election) ProtoReflect() protoreflect.Message {
+	mi := &file_log_v1_appends_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Election.ProtoReflect.Descriptor instead.
+func (*Election) Descriptor() ([]byte, []int) {
+	return file_log_v1_appends_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Election) GetKind() Election_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return Election_KIND_UNSPECIFIED
+}
+
+func (x *Election) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
 // The sender of a message.
 type AppendHeader struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -154,7 +272,7 @@ type AppendHeader struct {
 
 func (x *AppendHeader) Reset() {
 	*x = AppendHeader{}
-	mi := &file_log_v1_appends_proto_msgTypes[1]
+	mi := &file_log_v1_appends_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -166,7 +284,7 @@ func (x *AppendHeader) String() string {
 func (*AppendHeader) ProtoMessage() {}
 
 func (x *AppendHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_appends_proto_msgTypes[1]
+	mi := &file_log_v1_appends_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -179,7 +297,7 @@ func (x *AppendHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendHeader.ProtoReflect.Descriptor instead.
 func (*AppendHeader) Descriptor() ([]byte, []int) {
-	return file_log_v1_appends_proto_rawDescGZIP(), []int{1}
+	return file_log_v1_appends_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *AppendHeader) GetProtocol() int64 {
@@ -217,7 +335,7 @@ type AppendEntry struct {
 
 func (x *AppendEntry) Reset() {
 	*x = AppendEntry{}
-	mi := &file_log_v1_appends_proto_msgTypes[2]
+	mi := &file_log_v1_appends_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -229,7 +347,7 @@ func (x *AppendEntry) String() string {
 func (*AppendEntry) ProtoMessage() {}
 
 func (x *AppendEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_appends_proto_msgTypes[2]
+	mi := &file_log_v1_appends_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -242,7 +360,7 @@ func (x *AppendEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendEntry.ProtoReflect.Descriptor instead.
 func (*AppendEntry) Descriptor() ([]byte, []int) {
-	return file_log_v1_appends_proto_rawDescGZIP(), []int{2}
+	return file_log_v1_appends_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *AppendEntry) GetIndex() uint64 {
@@ -305,7 +423,7 @@ type AppendAnswer struct {
 
 func (x *AppendAnswer) Reset() {
 	*x = AppendAnswer{}
-	mi := &file_log_v1_appends_proto_msgTypes[3]
+	mi := &file_log_v1_appends_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -317,7 +435,7 @@ func (x *AppendAnswer) String() string {
 func (*AppendAnswer) ProtoMessage() {}
 
 func (x *AppendAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_appends_proto_msgTypes[3]
+	mi := &file_log_v1_appends_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -330,7 +448,7 @@ func (x *AppendAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendAnswer.ProtoReflect.Descriptor instead.
 func (*AppendAnswer) Descriptor() ([]byte, []int) {
-	return file_log_v1_appends_proto_rawDescGZIP(), []int{3}
+	return file_log_v1_appends_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AppendAnswer) GetNumber() uint64 {
@@ -393,7 +511,7 @@ var File_log_v1_appends_proto protoreflect.FileDescriptor
 
 const file_log_v1_appends_proto_rawDesc = "" +
 	"\n" +
-	"\x14log/v1/appends.proto\x12\rdialkv.log.v1\"\xbf\x02\n" +
+	"\x14log/v1/appends.proto\x12\rdialkv.log.v1\"\xf4\x02\n" +
 	"\x06Append\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1a\n" +
 	"\bkeyspace\x18\x02 \x01(\x04R\bkeyspace\x12\x14\n" +
@@ -406,7 +524,17 @@ const file_log_v1_appends_proto_rawDesc = "" +
 	"\tprev_term\x18\b \x01(\x04R\bprevTerm\x12\x16\n" +
 	"\x06commit\x18\t \x01(\x04R\x06commit\x124\n" +
 	"\aentries\x18\n" +
-	" \x03(\v2\x1a.dialkv.log.v1.AppendEntryR\aentries\"T\n" +
+	" \x03(\v2\x1a.dialkv.log.v1.AppendEntryR\aentries\x123\n" +
+	"\belection\x18\v \x01(\v2\x17.dialkv.log.v1.ElectionR\belection\"\xc0\x01\n" +
+	"\bElection\x120\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1c.dialkv.log.v1.Election.KindR\x04kind\x12\x14\n" +
+	"\x05shard\x18\x02 \x01(\rR\x05shard\"l\n" +
+	"\x04Kind\x12\x14\n" +
+	"\x10KIND_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rKIND_PRE_VOTE\x10\x01\x12\r\n" +
+	"\tKIND_VOTE\x10\x02\x12\x16\n" +
+	"\x12KIND_TRANSFER_VOTE\x10\x03\x12\x14\n" +
+	"\x10KIND_TIMEOUT_NOW\x10\x04\"T\n" +
 	"\fAppendHeader\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\x03R\bprotocol\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x18\n" +
@@ -444,22 +572,27 @@ func file_log_v1_appends_proto_rawDescGZIP() []byte {
 	return file_log_v1_appends_proto_rawDescData
 }
 
-var file_log_v1_appends_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_log_v1_appends_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_log_v1_appends_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_log_v1_appends_proto_goTypes = []any{
-	(*Append)(nil),       // 0: dialkv.log.v1.Append
-	(*AppendHeader)(nil), // 1: dialkv.log.v1.AppendHeader
-	(*AppendEntry)(nil),  // 2: dialkv.log.v1.AppendEntry
-	(*AppendAnswer)(nil), // 3: dialkv.log.v1.AppendAnswer
+	(Election_Kind)(0),   // 0: dialkv.log.v1.Election.Kind
+	(*Append)(nil),       // 1: dialkv.log.v1.Append
+	(*Election)(nil),     // 2: dialkv.log.v1.Election
+	(*AppendHeader)(nil), // 3: dialkv.log.v1.AppendHeader
+	(*AppendEntry)(nil),  // 4: dialkv.log.v1.AppendEntry
+	(*AppendAnswer)(nil), // 5: dialkv.log.v1.AppendAnswer
 }
 var file_log_v1_appends_proto_depIdxs = []int32{
-	1, // 0: dialkv.log.v1.Append.header:type_name -> dialkv.log.v1.AppendHeader
-	2, // 1: dialkv.log.v1.Append.entries:type_name -> dialkv.log.v1.AppendEntry
-	1, // 2: dialkv.log.v1.AppendAnswer.header:type_name -> dialkv.log.v1.AppendHeader
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	3, // 0: dialkv.log.v1.Append.header:type_name -> dialkv.log.v1.AppendHeader
+	4, // 1: dialkv.log.v1.Append.entries:type_name -> dialkv.log.v1.AppendEntry
+	2, // 2: dialkv.log.v1.Append.election:type_name -> dialkv.log.v1.Election
+	0, // 3: dialkv.log.v1.Election.kind:type_name -> dialkv.log.v1.Election.Kind
+	3, // 4: dialkv.log.v1.AppendAnswer.header:type_name -> dialkv.log.v1.AppendHeader
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_log_v1_appends_proto_init() }
@@ -474,13 +607,14 @@ func file_log_v1_appends_proto_init() {
 			FileRegistry:  registry.Files,
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_log_v1_appends_proto_rawDesc), len(file_log_v1_appends_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   4,
+			NumEnums:      1,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_log_v1_appends_proto_goTypes,
 		DependencyIndexes: file_log_v1_appends_proto_depIdxs,
+		EnumInfos:         file_log_v1_appends_proto_enumTypes,
 		MessageInfos:      file_log_v1_appends_proto_msgTypes,
 	}.Build()
 	File_log_v1_appends_proto = out.File

@@ -126,10 +126,10 @@
 // progress, and the member campaigns again if no other does. Tests: TestStalledLeaderStepsDown,
 // TestStalledLeaderWithoutASuccessorBacksOff, TestLargestValueIsSentOnceOnSlowHardware.
 //
-// Liveness. A campaign lasts longer after slow requests and failed campaigns (timers.Backoff), because it needs six
-// syncs. Voters wait for its outcome (timers.Abstains).
-// Invariant: the extension only waits for responses. Pre-votes are repeated meanwhile, and it ends when all
-// votes are counted. Test: TestLeaderIsElectedOnAnySetOfSlowDisks.
+// Liveness. A campaign lasts until its responses have arrived (raftnet's ballot), because it needs six syncs. Raft
+// would begin the next one after a fixed time. Invariant: that only lengthens the wait for responses. Refused
+// pre-votes are repeated meanwhile, and a lost campaign ends as usual. Tests: TestLeaderIsElectedOnAnySetOfSlowDisks,
+// TestBareMajorityElectsOnAnySetOfSlowDisks, TestFailoverDoesNotDependOnEarlierSlowness.
 //
 // Liveness. With a long timeout, the first member of a group campaigns early after its start (Group.campaignEarly).
 // Invariant: it has heard of no leader, and needs pre-votes. Test: TestNewGroupDoesNotWaitForALongTimeout.
@@ -148,9 +148,10 @@
 // a large entry would be sent again forever. Invariant: a report acknowledges nothing. Test:
 // TestLargestValueIsSentOnceOnSlowHardware.
 //
-// Speed. Small appends of all groups between two nodes share a connection (raftnet's appendSender). Invariant:
-// Raft gets the same request, and a group's own connection takes it whenever the shared one does not.
-// Tests: TestAppendsOfManyGroupsShareAConnection, TestAppendsThatAreNotSharedArrive.
+// Speed. Small requests of all groups between two nodes share connections (raftnet's appendSender). Invariant:
+// Raft gets the same request, and a group's own connection takes it whenever a shared one does not.
+// Tests: TestAppendsOfManyGroupsShareAConnection, TestElectionsOfManyGroupsShareConnections,
+// TestAppendsThatAreNotSharedArrive.
 //
 // Speed. The answer of a follower that the majority did not need reaches Raft late (raftnet's pauseIfSpare), because
 // Raft would send it each entry by itself. Invariant: the followers that do not pause are a majority with the
@@ -249,10 +250,6 @@
 // Liveness. A transfer is first announced to the successor (takeover.go). Raft would connect while writes wait, and would
 // let a voter campaign that reaches no majority. Invariant: the announcement changes nothing in Raft. Test:
 // TestVoterWithoutAMajorityDoesNotTakeOver.
-//
-// Liveness. TimeoutNow is sent when the entries in flight are committed (raftnet.Transport.TimeoutNow). Raft waits
-// only for the successor. Invariant: the wait is shorter than a transfer may take. Test:
-// TestTransferLetsWritesInFlightCommit.
 //
 // Safety. A group is forced without RecoverCluster (Group.Force), because its snapshot must also begin a new
 // lineage. Invariant: one snapshot file makes the whole change. Test:

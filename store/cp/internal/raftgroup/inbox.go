@@ -277,9 +277,6 @@ func (in *inbox) deliver(rpc raft.RPC) (raft.RPCResponse, bool) {
 	}
 	select {
 	case resp := <-responses:
-		if vote, ok := resp.Response.(*raft.RequestVoteResponse); ok && vote.Granted {
-			in.inst.votedAt.Store(new(time.Now()))
-		}
 		return resp, true
 	case <-in.done:
 		return raft.RPCResponse{}, false

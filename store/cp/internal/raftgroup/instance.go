@@ -32,8 +32,6 @@ type instance struct {
 
 	// The terms in which the member last became a candidate, and was last told to campaign.
 	candidateIn, transferIn atomic.Uint64
-	// votedAt is when the member last granted its vote to another.
-	votedAt atomic.Pointer[time.Time]
 }
 
 func newInstance(group store.GroupID, node string) *instance {

@@ -1,8 +1,8 @@
 package raftgroup
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -13,8 +13,8 @@ import (
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
 )
 
-// maxExtension limits the extension of a campaign. A campaign needs six syncs in a row, and each may have to wait
-// for a sync of another group.
+// maxExtension limits how much longer a campaign waits for slow responses. A campaign needs six syncs in a row, and each
+// may have to wait for a sync of another group.
 const maxExtension = 6 * time.Second
 
 // Receiving counts the arriving entries of the leader as a heartbeat. On a congested link, the connection of the
@@ -33,33 +33,28 @@ func (t *timers) slowness() (longest time.Duration) {
 	return longest
 }
 
-// Backoff returns by how much a campaign is extended: by the time that recent requests suggest for six syncs, and by
-// doubling the timeout for each term without a leader. A partition begins no terms, so it causes no backoff.
-// The successor of a transfer has only one campaign, and no rival, so it gets the longest.
-func (t *timers) Backoff() time.Duration {
-	ra := t.inst.raft.Load()
-	if ra == nil {
-		return 0
+// raftElectionTimeout returns the election timeout that Raft needs now. A leader uses it as the limit of a transfer.
+// A candidate begins its next campaign when it expires, so it is long until the current one is lost.
+func (t *timers) raftElectionTimeout(ra *raft.Raft) time.Duration {
+	switch state := ra.State(); {
+	case state == raft.Leader:
+		return t.electionTimeout()
+	case state == raft.Candidate && (leaderOf(ra) != "" || t.net.VotesCounted(ra.CurrentTerm())):
+		return t.retryTimeout()
 	}
-	led := t.ledTerm.Load()
-	failed := min(ra.CurrentTerm()-led, 8)
-	if failed <= 1 && t.inst.transferIn.Load() == led && ra.State() == raft.Candidate {
-		return maxExtension
-	}
-	return min(t.timing.Election<<failed-t.timing.Election+6*t.slowness(), maxExtension)
+	return t.retryTimeout() + maxExtension
 }
 
 // Campaigns implements raftnet.Member.
 func (t *timers) Campaigns(term uint64) bool {
 	ra := t.inst.raft.Load()
-	return ra != nil && ra.State() == raft.Candidate && ra.CurrentTerm() == term
+	return ra == nil || (ra.State() == raft.Candidate && ra.CurrentTerm() == term)
 }
 
-// ShortenCampaign implements raftnet.Member. CheckTimeouts restores the backoff before the next campaign.
-func (t *timers) ShortenCampaign() {
-	if short := t.timing.Election + 4*t.roundTrip(); t.Backoff() > short { // otherwise a new timer gains nothing
-		t.restartTimer(t.inst.raft.Load(), short)
-	}
+// AwaitsOutcome implements raftnet.Member.
+func (t *timers) AwaitsOutcome() bool {
+	ra := t.inst.raft.Load()
+	return ra != nil && ra.CurrentTerm() != t.ledTerm.Load()
 }
 
 // campaignEarly lets the first member of a group campaign soon after its start, even if the configured timeout is
@@ -68,22 +63,20 @@ func (g *Group) campaignEarly(ctx context.Context) {
 	first := slices.Index(slices.Concat(g.cfg.Bootstrap, g.timers.Voters()), g.cfg.Node) == 0
 	if first && g.cfg.Timing.Heartbeat > raftnet.DefaultTimeout && sleep.For(ctx, raftnet.DefaultTimeout) == nil {
 		if ra := g.inst.raft.Load(); ra.LastContact().IsZero() {
-			g.timers.restartTimer(ra, 0)
+			g.timers.reloading.Lock()
+			defer g.timers.reloading.Unlock()
+			_ = g.timers.restartTimer(ra, ra.ReloadableConfig()) // after an error the old timer still expires
 		}
 	}
 }
 
-// restartTimer makes a follower check for a silent leader at once, and a candidate wait for the given election
-// timeout, unless that is 0. Raft does both only when its heartbeat timeout decreases.
-func (t *timers) restartTimer(ra *raft.Raft, election time.Duration) {
-	t.reloading.Lock()
-	defer t.reloading.Unlock()
-	conf := ra.ReloadableConfig()
-	conf.ElectionTimeout = max(cmp.Or(election, conf.ElectionTimeout), conf.HeartbeatTimeout+1)
-	for _, step := range []time.Duration{1, -1} {
-		conf.HeartbeatTimeout += step
-		_ = t.reload(ra, conf) // after an error the old timer still expires
-	}
+// restartTimer is like reload, but also makes a follower check for a silent leader at once, and a candidate apply a
+// new election timeout. Raft does both only when its heartbeat timeout decreases. The caller holds reloading.
+func (t *timers) restartTimer(ra *raft.Raft, conf raft.ReloadableConfig) error {
+	conf.ElectionTimeout = max(conf.ElectionTimeout, conf.HeartbeatTimeout+1)
+	longer := conf
+	longer.HeartbeatTimeout++
+	return errors.Join(t.reload(ra, longer), t.reload(ra, conf))
 }
 
 // MaxSilence is how long work may go without Progress before it counts as stalled: two attempts.

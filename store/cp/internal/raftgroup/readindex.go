@@ -91,7 +91,7 @@ func (r *rounds) awaitRetry(ctx context.Context, changed <-chan struct{}, last e
 	select {
 	case <-changed:
 		return nil
-	case <-time.After(r.timers.heartbeatTimeout() / 3):
+	case <-time.After(r.timers.beatEvery() + r.timers.roundTrip()):
 		return nil
 	case <-r.inst.down:
 		return r.inst.stopping()

@@ -57,7 +57,7 @@ func (t *timers) responds(member string, term uint64) bool {
 type resignation struct {
 	at           time.Time
 	term, commit uint64
-	// stalls are those at that time. They are zero if the majority did not respond at all.
+	// stalls are those at that time.
 	stalls Stalls
 	// backoff is how long this member tolerates the next stall.
 	backoff time.Duration
@@ -98,10 +98,9 @@ func (t *timers) LostMajority() bool {
 	}
 	next := &resignation{
 		at: time.Now(), term: term, commit: t.inst.raft.Load().CommitIndex(),
-		backoff: backoff, abstains: s.responding || t.unresolved(last),
+		stalls: t.stalls(), backoff: backoff, abstains: s.responding || t.unresolved(last),
 	}
 	if s.responding {
-		next.stalls = t.stalls()
 		next.backoff = min(max(2*backoff, firstBackoff), maxBackoff)
 	}
 	t.resigned.Store(next)
@@ -119,9 +118,6 @@ func (t *timers) abstention() time.Duration {
 // Abstains reports whether this replica must not campaign yet. A leader that could not commit has the longest log, and
 // would win again. So until some leader commits, it lets the others begin each election.
 func (t *timers) Abstains() bool {
-	if at := t.inst.votedAt.Load(); at != nil && time.Since(*at) < 2*t.slowness() {
-		return true // slow voters may still be storing their votes
-	}
 	r := t.recentResignation()
 	return t.unresolved(r) && r.abstains && t.contested.Idle(r.at) < t.abstention()
 }

@@ -26,7 +26,7 @@ type takeover struct {
 func (g *Group) announceTransfer(ctx context.Context, to string, leaving bool) (holds bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, raftnet.RequestTimeout+g.timers.heartbeatTimeout())
 	defer cancel()
-	g.timers.net.Connect(ctx, []string{to}, 0, false)
+	g.timers.net.Reach(ctx, []string{to}, 0, false)
 	resp, err := g.calls.call(ctx, to, &logpb.CPRequest{Kind: &logpb.CPRequest_Applied{Applied: &logpb.AppliedRequest{TakeOver: true, Leaving: leaving}}})
 	if err != nil {
 		return false, &store.Error{Code: store.Unavailable, Msg: to + " cannot take over", Cause: err}
@@ -40,10 +40,10 @@ func (g *Group) prepareTakeover(ctx context.Context, ra *raft.Raft, leaving stri
 	others := g.otherVoters()
 	needed := (len(others) + 1) / 2
 	if i := slices.Index(others, leaving); i >= 0 {
-		g.timers.net.Connect(ctx, []string{leaving}, 0, false) // it still votes
+		g.timers.net.Reach(ctx, []string{leaving}, 0, false) // it still votes
 		others = slices.Delete(others, i, i+1)
 	}
-	if !g.timers.net.Connect(ctx, others, needed, g.cfg.Mux.stalled.Load()) {
+	if !g.timers.net.Reach(ctx, others, needed, g.cfg.Mux.stalled.Load()) {
 		return nil, &store.Error{Code: store.Unavailable, Msg: "it reaches no majority of the voters"}
 	}
 	g.cfg.Mux.stalled.Store(false)

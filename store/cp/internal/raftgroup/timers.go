@@ -69,15 +69,14 @@ func (t *timers) roundTrip() time.Duration {
 	return longest
 }
 
-// heartbeatTimeout is how long a member waits for a sign of another one.
+// heartbeatTimeout is how long a member waits for the response of another one.
 func (t *timers) heartbeatTimeout() time.Duration {
 	return t.timing.Heartbeat + 2*t.roundTrip() + t.slowness()
 }
 
-// electionTimeout is how long a campaign lasts: its two rounds may each need a new
-// connection.
+// electionTimeout is how long a member waits for the outcome of an election that has begun.
 func (t *timers) electionTimeout() time.Duration {
-	return t.retryTimeout() + t.Backoff()
+	return t.retryTimeout() + min(6*t.slowness(), maxExtension)
 }
 
 // retryTimeout is the least time between a lost campaign and the next one.
@@ -130,7 +129,7 @@ func (t *timers) leaderSilence() time.Duration {
 	if at == nil {
 		return time.Hour
 	}
-	return time.Since(*at)
+	return t.mux.net.Silence(leaderOf(t.inst.raft.Load()), *at)
 }
 
 // maxSilence returns how long a follower waits for the next shared heartbeat. A heartbeat may be
@@ -152,7 +151,7 @@ func (t *timers) maxSilence(ra *raft.Raft) time.Duration {
 	rank = (rank + int(t.inst.group.Shard)) % max(voters, 1)
 	beat := t.beatEvery()
 	pause := min(max(time.Duration(t.beatPause.Load()), beat), beat+t.timing.Heartbeat)
-	return t.timing.Heartbeat + pause + 2*trip + t.mux.net.Slowness(leader) + time.Duration(rank)*(beat/2+trip)
+	return t.timing.Heartbeat + pause + 2*trip + time.Duration(rank)*(beat/2+trip)
 }
 
 // holdPreVotes returns a function that passes requests to process. It delays a request for a pre-vote while this
@@ -177,12 +176,16 @@ func (t *timers) setTimeouts(ra *raft.Raft, factor time.Duration) {
 	if t.current == heartbeat && factor > 1 {
 		return // the election time-out matters only during a campaign
 	}
-	conf, election := ra.ReloadableConfig(), max(t.electionTimeout(), heartbeat)
+	conf, election := ra.ReloadableConfig(), max(t.raftElectionTimeout(ra), heartbeat)
 	if t.current == heartbeat && (election-conf.ElectionTimeout).Abs() <= conf.ElectionTimeout/5 {
 		return
 	}
 	conf.HeartbeatTimeout, conf.ElectionTimeout = heartbeat, election
-	if err := t.reload(ra, conf); err != nil {
+	reload := t.reload
+	if ra.State() == raft.Candidate {
+		reload = t.restartTimer
+	}
+	if err := reload(ra, conf); err != nil {
 		t.logger.Warn("Raft's time-outs cannot be changed", "group", t.inst.group.String(), "heartbeat", heartbeat, "election", election, "error", err)
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
 )
@@ -131,6 +132,7 @@ func (g *Group) completeTransfer(ctx context.Context, ra *raft.Raft, next succes
 	if err := g.awaitLogAt(ctx, ra, to, g.timers.heartbeatTimeout()+next.behind); err != nil {
 		return err
 	}
+	g.awaitCommit(ctx, ra)
 	done := make(chan error, 1)
 	go func() {
 		done <- g.inst.futures.await(func() raft.Future {
@@ -149,6 +151,18 @@ func (g *Group) completeTransfer(ctx context.Context, ra *raft.Raft, next succes
 		return store.Expired(ctx, "leadership to go to "+to)
 	}
 	return g.awaitLeader(ctx, ra, to)
+}
+
+// awaitCommit waits briefly until the log is committed, because a leader that steps down reports the outcome of other
+// entries as unknown.
+func (g *Group) awaitCommit(ctx context.Context, ra *raft.Raft) {
+	ctx, cancel := context.WithTimeout(ctx, g.timers.heartbeatTimeout())
+	defer cancel()
+	for range sleep.Ticks(ctx, time.Millisecond) { // Raft has no event for a commit
+		if g.timers.Committed() >= ra.LastIndex() {
+			return
+		}
+	}
 }
 
 // awaitDeposed reports whether a transfer that Raft has given up with err ends this leadership after all. A

@@ -60,23 +60,36 @@ func toAnswer(number uint64, rpc raft.RPCResponse, processed bool) *logpb.Append
 	if rpc.Error != nil {
 		return &logpb.AppendAnswer{Number: number, Error: strings.ToValidUTF8(rpc.Error.Error(), "?")}
 	}
-	resp := rpc.Response.(*raft.AppendEntriesResponse)
-	return &logpb.AppendAnswer{
-		Number: number, Header: toHeader(resp.RPCHeader),
-		Term: resp.Term, LastIndex: resp.LastLog, Success: resp.Success, NoRetryBackoff: resp.NoRetryBackoff,
+	a := &logpb.AppendAnswer{Number: number, Header: toHeader(rpc.Response.(raft.WithRPCHeader).GetRPCHeader())}
+	switch resp := rpc.Response.(type) {
+	case *raft.AppendEntriesResponse:
+		a.Term, a.LastIndex, a.Success, a.NoRetryBackoff = resp.Term, resp.LastLog, resp.Success, resp.NoRetryBackoff
+	case *raft.RequestPreVoteResponse:
+		a.Term, a.Success = resp.Term, resp.Granted
+	case *raft.RequestVoteResponse:
+		a.Term, a.Success = resp.Term, resp.Granted
 	}
+	return a
 }
 
-// fromAnswer fills in resp, or returns the error that the answer names.
-func fromAnswer(a *logpb.AppendAnswer, resp *raft.AppendEntriesResponse) error {
+// fromAnswer fills in resp, which points to one of Raft's responses, or returns the error that the answer names.
+func fromAnswer(a *logpb.AppendAnswer, resp any) error {
 	switch {
 	case a.Refused:
-		return errNotShared // a connection of the group waits a little for the member to be opened
+		return errNoMember
 	case a.Error != "":
 		return remoteError(a.Error)
 	}
-	*resp = raft.AppendEntriesResponse{
-		RPCHeader: fromHeader(a.Header), Term: a.Term, LastLog: a.LastIndex, Success: a.Success, NoRetryBackoff: a.NoRetryBackoff,
+	header := fromHeader(a.Header)
+	switch resp := resp.(type) {
+	case *raft.AppendEntriesResponse:
+		*resp = raft.AppendEntriesResponse{RPCHeader: header, Term: a.Term, LastLog: a.LastIndex, Success: a.Success, NoRetryBackoff: a.NoRetryBackoff}
+	case *raft.RequestPreVoteResponse:
+		*resp = raft.RequestPreVoteResponse{RPCHeader: header, Term: a.Term, Granted: a.Success}
+	case *raft.RequestVoteResponse:
+		*resp = raft.RequestVoteResponse{RPCHeader: header, Term: a.Term, Granted: a.Success}
+	case *raft.TimeoutNowResponse:
+		resp.RPCHeader = header
 	}
 	return nil
 }

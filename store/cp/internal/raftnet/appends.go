@@ -2,7 +2,6 @@ package raftnet
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -21,7 +20,6 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/stall"
-	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -32,8 +30,12 @@ import (
 // The connection begins like that of shared heartbeats, but its header names appendGroup. Then the
 // dialer sends messages of type logpb.Append, and gets a logpb.AppendAnswer for each.
 //
-// A group's own connection takes every append that the shared one does not: a large one, one that
-// finds it full or not yet open, and all appends for some seconds after it has failed.
+// The requests of elections use the same connection, so the failover of any number of groups waits for at most one dial.
+// A second such connection, the bypass, takes what must not wait behind appends: Raft's own heartbeats, and the requests
+// of elections while appends have queued up.
+//
+// A group's own connection takes every request that the shared one does not: a large append, one that finds it full,
+// and all requests for some seconds after it has fallen silent, because the link may drop large packets.
 var appendGroup = store.GroupID{Keyspace: math.MaxUint64, Shard: math.MaxUint32 - 1}
 
 const (
@@ -45,62 +47,111 @@ const (
 )
 
 var (
-	// errNotShared means that an append must be sent over its group's own connection.
-	errNotShared = errors.New("cp: the append is not shared")
+	// errNotShared means that a request must be sent over its group's own connection.
+	errNotShared = errors.New("cp: the request is not shared")
+	errNoMember  = errors.New("cp: the node has no running member of the group")
 	errNoAnswer  = errors.New("cp: an append got no response")
 	errUnused    = errors.New("cp: the connection is not used")
 )
 
-// appendSender keeps the shared connection to one other node while appends need it.
+// appendSender keeps a shared connection to one other node while requests need it.
 type appendSender struct {
-	mux    *Mux
-	to     string
-	wanted chan struct{}              // has a value if an append has found no connection
-	conn   atomic.Pointer[sharedConn] // nil while there is none
+	mux *Mux
+	to  string
+	ctx context.Context // ends when no group needs the node any more
+
+	mu sync.Mutex
+	// conn is nil unless it is open or being dialed.
+	conn *sharedConn
+	// pausedUntil is the time before which no connection is dialed.
+	pausedUntil time.Time
 }
 
-func newAppendSender(mux *Mux, to string) *appendSender {
-	return &appendSender{mux: mux, to: to, wanted: make(chan struct{}, 1)}
+// open returns the connection, and dials it in the background if there is none. It returns nil if groups must use
+// their own connections. Requests wait for the dial only if the cluster version proves that the node will accept it.
+func (s *appendSender) open() *sharedConn {
+	if s == nil {
+		return nil
+	}
+	upgraded := s.mux.reportsProgress()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.conn == nil && !time.Now().Before(s.pausedUntil) {
+		s.conn = s.mux.newSharedConn(s.ctx, s.to, maxUnansweredBytes)
+		go s.run(s.conn, upgraded)
+	}
+	if s.conn == nil || (!upgraded && !s.conn.connected.Load()) {
+		return nil
+	}
+	return s.conn
 }
 
-// use sends appends over conn until it fails or is no longer used, and closes it.
-func (s *appendSender) use(ctx context.Context, conn net.Conn) {
-	c := s.mux.newSharedConn(ctx, s.to, maxUnansweredBytes)
-	s.conn.Store(c)
-	defer s.conn.Store(nil)
-	go c.awaitUnused()
-	c.run(conn)
+// run dials c, and uses it until it fails or is no longer needed.
+func (s *appendSender) run(c *sharedConn, upgraded bool) {
+	if conn, err := s.mux.dialShared(c.ctx, s.to, appendGroup); err != nil {
+		c.fail(err)
+	} else {
+		go c.awaitUnused()
+		c.run(conn)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.conn = nil
+	if !upgraded || errors.Is(context.Cause(c.ctx), errNoAnswer) {
+		s.pausedUntil = time.Now().Add(shareAgain)
+	}
+}
+
+// sharedConn returns the connection for small appends, or nil if groups must use their own. p may be zero.
+func (p peer) sharedConn() *sharedConn {
+	if c := p.beats.pipelineConn(); c != nil {
+		return c
+	}
+	return p.appends.open()
+}
+
+// electionConn returns the connection for the requests of elections, or nil if groups must use their own.
+func (p peer) electionConn() *sharedConn {
+	c := p.sharedConn()
+	if c != nil && c.backlog() > maxSharedAppend {
+		return p.bypass.open()
+	}
+	return c
 }
 
 // sendShared sends an append and waits for its answer. It returns errNotShared
 // if the group's own connection must take the append. p may be zero.
 func (p peer) sendShared(t *Transport, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	size := sizeOf(args)
-	if p.appends == nil || size > maxSharedAppend {
+	if size > maxSharedAppend {
 		return errNotShared
 	}
-	c := cmp.Or(p.beats.pipelineConn(), p.appends.conn.Load())
+	return t.mux.exchangeShared(t.ctx, p.sharedConn(), toAppend(t.cfg.Group, t.cfg.Lineage.Own(), args), size, resp)
+}
+
+// exchangeShared sends a message whose entries have the given size, and waits for its answer. It returns errNotShared
+// if c is nil or full.
+func (m *Mux) exchangeShared(ctx context.Context, c *sharedConn, a *logpb.Append, size int, resp any) error {
 	if c == nil {
-		wake.Notify(p.appends.wanted)
 		return errNotShared
 	}
-	answered := c.enqueue(toAppend(t.cfg.Group, t.cfg.Lineage.Own(), args), size)
+	answered := c.enqueue(a, size)
 	if answered == nil {
 		return errNotShared
 	}
-	t.mux.wake()
-	return c.await(t.ctx, answered, resp)
+	m.wake()
+	return c.await(ctx, answered, resp)
 }
 
-// await waits for the answer to an append, and fills in resp.
-func (c *sharedConn) await(ctx context.Context, answered <-chan *logpb.AppendAnswer, resp *raft.AppendEntriesResponse) error {
+// await waits for the answer to a request, and fills in resp.
+func (c *sharedConn) await(ctx context.Context, answered <-chan *logpb.AppendAnswer, resp any) error {
 	select {
 	case answer := <-answered:
 		return fromAnswer(answer, resp)
 	case <-c.ctx.Done():
 		return context.Cause(c.ctx)
 	case <-ctx.Done():
-		return raft.ErrTransportShutdown
+		return errAbandoned
 	}
 }
 
@@ -113,6 +164,8 @@ type sharedConn struct {
 	fail     context.CancelCauseFunc
 	queue    chan *logpb.Append // not written yet
 	maxBytes int                // of the unanswered appends, unless there is only one
+	// connected is false during the dial, which has its own timeout.
+	connected atomic.Bool
 
 	mu         sync.Mutex
 	last       uint64                // number of the newest append
@@ -132,7 +185,7 @@ func (m *Mux) newSharedConn(ctx context.Context, to string, maxBytes int) *share
 
 // restartSilence begins the wait for the next answer, if one is due. The caller holds mu.
 func (c *sharedConn) restartSilence() {
-	if len(c.unanswered) == 0 {
+	if len(c.unanswered) == 0 || !c.connected.Load() {
 		c.silence.Stop()
 		return
 	}
@@ -151,6 +204,10 @@ func (c *sharedConn) noteReport() {
 
 // run sends the queued appends over conn until c.ctx ends or conn fails, and closes conn.
 func (c *sharedConn) run(conn net.Conn) {
+	c.connected.Store(true)
+	c.mu.Lock()
+	c.restartSilence()
+	c.mu.Unlock()
 	var running sync.WaitGroup
 	running.Go(func() { c.fail(writeBatches(c.ctx, conn, c.queue, c.shared)) })
 	running.Go(func() { c.fail(c.receive(conn)) })
@@ -185,6 +242,13 @@ func (c *sharedConn) enqueue(a *logpb.Append, size int) <-chan *logpb.AppendAnsw
 		c.restartSilence()
 	}
 	return sent.answered
+}
+
+// backlog returns the size of the unanswered appends.
+func (c *sharedConn) backlog() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.bytes
 }
 
 // shared reports whether more than one append is in progress.
@@ -286,16 +350,19 @@ func (m *Mux) receiveAppends(ctx context.Context, conn net.Conn) {
 		}
 	})
 	queues := appendQueues{waiting: make(map[appendTarget][]receivedAppend)}
+	answer := func(number uint64, resp raft.RPCResponse, ok bool) {
+		select {
+		case answers <- toAnswer(number, resp, ok):
+		case <-ctx.Done():
+		}
+		source.end()
+		<-slots
+	}
 	serve := func(to appendTarget) {
 		for args, numbers := queues.take(to); args != nil; args, numbers = queues.take(to) {
 			resp, ok := m.process(to, args)
 			for _, number := range numbers {
-				select {
-				case answers <- toAnswer(number, resp, ok):
-				case <-ctx.Done():
-				}
-				source.end()
-				<-slots
+				answer(number, resp, ok)
 			}
 		}
 	}
@@ -313,8 +380,17 @@ func (m *Mux) receiveAppends(ctx context.Context, conn net.Conn) {
 				return nil
 			}
 			to := appendTarget{store.GroupID{Keyspace: a.Keyspace, Shard: a.Shard}, a.Lineage}
-			if queues.add(to, receivedAppend{a.Number, fromAppend(a)}) {
-				go serve(to) // it ends with the group, which may outlive the connection
+			// These goroutines end with the group, which may outlive the connection.
+			switch args := fromAppend(a); {
+			case a.Election != nil:
+				go func() { answer(a.Number, m.processElection(a), true) }()
+			case IsHeartbeat(args): // it must not wait behind appends that are held back
+				go func() {
+					resp, ok := m.process(to, args)
+					answer(a.Number, resp, ok)
+				}()
+			case queues.add(to, receivedAppend{a.Number, args}):
+				go serve(to)
 			}
 		}
 	})
@@ -334,8 +410,22 @@ func receiveAppend(source *requestReader, in *bufio.Reader) (*logpb.Append, erro
 	return a, nil
 }
 
-// process passes an append to its member, and returns the response. It returns false if the member is not running.
-func (m *Mux) process(to appendTarget, args *raft.AppendEntriesRequest) (raft.RPCResponse, bool) {
+// processElection passes a request of an election to its member, and returns the response. A missing member is an
+// error, because a refusal would mean that this node does not know such requests.
+func (m *Mux) processElection(a *logpb.Append) raft.RPCResponse {
+	args := fromElection(a)
+	if args == nil {
+		return raft.RPCResponse{Error: errUnknownElection}
+	}
+	resp, ok := m.process(appendTarget{store.GroupID{Keyspace: a.Keyspace, Shard: a.Election.Shard}, a.Lineage}, args)
+	if !ok {
+		return raft.RPCResponse{Error: errNoMember}
+	}
+	return resp
+}
+
+// process passes a request to its member, and returns the response. It returns false if the member is not running.
+func (m *Mux) process(to appendTarget, args any) (raft.RPCResponse, bool) {
 	t := m.transport(to.group)
 	if t == nil || t.ctx.Err() != nil || !t.cfg.Lineage.Admits(to.lineage) {
 		return raft.RPCResponse{}, false

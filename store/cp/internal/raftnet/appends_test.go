@@ -91,9 +91,15 @@ func (n *twoNodes) share() {
 	trans := n.open(1000, acknowledge)
 	<-time.After(10 * oneWay)
 	mustAppend(n.t, trans, 1, 0)
-	if <-time.After(10 * oneWay); n.muxes["n1"].peer("n2").appends.conn.Load() == nil {
+	if <-time.After(10 * oneWay); n.muxes["n1"].peer("n2").appends.current() == nil {
 		n.t.Fatal("there is no shared connection")
 	}
+}
+
+func (s *appendSender) current() *sharedConn {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.conn
 }
 
 func tryAppend(trans *Transport, term uint64, size int) error {
@@ -141,15 +147,15 @@ func TestSharedConnectionEndsOnlyWhenUnused(t *testing.T) {
 	onTwoNodes(t, func(t *testing.T, n *twoNodes) {
 		n.share()
 		trans, shared := n.open(0, acknowledge), n.muxes["n1"].peer("n2").appends
-		first := shared.conn.Load()
+		first := shared.current()
 		for range 3 {
 			mustAppend(t, trans, 1, 0)
 			<-time.After(keepConnections - time.Second)
 		}
-		if shared.conn.Load() != first {
+		if shared.current() != first {
 			t.Error("the connection has ended in a pause between two appends")
 		}
-		if <-time.After(2 * keepConnections); shared.conn.Load() != nil {
+		if <-time.After(2 * keepConnections); shared.current() != nil {
 			t.Error("the unused connection is kept")
 		}
 	})
@@ -197,13 +203,6 @@ func TestAppendsThatAreNotSharedArrive(t *testing.T) {
 			sending.Wait()
 		})
 	})
-	t.Run("opened late", func(t *testing.T) {
-		onTwoNodes(t, func(t *testing.T, n *twoNodes) {
-			n.share()
-			time.AfterFunc(groupWait/2, func() { n.openAt("n2", 0, 0, acknowledge) })
-			mustAppend(t, n.openAt("n1", 0, 0, nil), 1, 0)
-		})
-	})
 	t.Run("after a time-out", func(t *testing.T) {
 		onTwoNodes(t, func(t *testing.T, n *twoNodes) {
 			n.share()
@@ -219,10 +218,27 @@ func TestAppendsThatAreNotSharedArrive(t *testing.T) {
 				mustAppend(t, other, 1, 0)
 				<-time.After(shareAgain)
 			}
-			if n.muxes["n1"].peer("n2").appends.conn.Load() == nil {
+			if n.muxes["n1"].peer("n2").appends.current() == nil {
 				t.Error("appends are not shared again")
 			}
 		})
+	})
+}
+
+func TestAppendIsRepeatedUntilItsGroupIsOpened(t *testing.T) {
+	onTwoNodes(t, func(t *testing.T, n *twoNodes) {
+		n.share()
+		before := n.endpoints["n1"].Connections()
+		time.AfterFunc(time.Second, func() { n.openAt("n2", 0, 0, acknowledge) })
+		trans := n.openAt("n1", 0, 0, nil)
+		trans.cfg.Log = plainLog{}
+
+		var resp raft.AppendEntriesResponse
+		err := trans.AppendEntries("n2", "n2", &raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{Index: 1}}}, &resp)
+
+		if opened := n.endpoints["n1"].Connections() - before; err != nil || !resp.Success || opened > 0 {
+			t.Errorf("got %+v and %v, with %d more connections", resp, err, opened)
+		}
 	})
 }
 

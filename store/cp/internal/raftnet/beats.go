@@ -298,12 +298,16 @@ func (m *Mux) receiveBeats(conn net.Conn) {
 		if claims, err = readBeat(in, claims); err != nil {
 			return
 		}
-		between.record(time.Now(), len(claims) > 0)
+		now := time.Now()
+		between.record(now, len(claims) > 0)
 		follows := make([]byte, answerLen(len(claims)))
 		for i, c := range claims {
 			if m.deliver(from, c, between.longest) {
 				follows[i/8] |= 1 << (i % 8)
 			}
+		}
+		if a := m.peer(from).arrivals; a != nil {
+			a.beatAt.Store(&now)
 		}
 		_ = conn.SetWriteDeadline(time.Now().Add(RequestTimeout))
 		if _, err := conn.Write(follows); err != nil {

@@ -49,9 +49,7 @@ func (t *Transport) track(conn net.Conn) (net.Conn, error) {
 
 // connect opens a connection to the group's member on another node.
 func (t *Transport) connect(to string) (net.Conn, error) {
-	began := time.Now()
 	conn, err := t.mux.dial(t.ctx, to, t.cfg.Group, t.cfg.Lineage.Own())
-	t.mux.noteDial(to, time.Since(began), err)
 	if err != nil {
 		return nil, err
 	}

@@ -223,7 +223,7 @@ func (t *Transport) heartbeat(f *follower, id raft.ServerID, target raft.ServerA
 			return raft.ErrNotLeader
 		}
 		own := f.sendHeartbeat(func(resp *raft.AppendEntriesResponse) error {
-			err := t.network.AppendEntries(id, target, args, resp)
+			err := t.sendHeartbeat(id, target, args, resp)
 			if err == nil && resp.Success {
 				f.confirmed(args.Term, time.Now(), false)
 			}

@@ -33,8 +33,8 @@ import (
 // Mux provides the connections of every group of a node, over the node's one link.Endpoint. A
 // connection begins with twenty bytes: its group and the group's lineage.
 //
-// Mux also sends and receives what the node's groups share: heartbeats (beats.go), small appends
-// (appends.go), pipelines to distant nodes (distance.go) and the questions of read-index rounds (terms.go).
+// Mux also sends and receives what the node's groups share: heartbeats (beats.go), small appends and
+// votes (appends.go), pipelines to distant nodes (distance.go) and the questions of read-index rounds (terms.go).
 type Mux struct {
 	ep    *link.Endpoint
 	began time.Time
@@ -50,12 +50,16 @@ type Mux struct {
 	peers   map[string]peer // by the name of the other node
 }
 
-// peer holds the senders to another node.
+// peer holds the senders to another node, and what has arrived from it.
 type peer struct {
 	beats   *beatSender
 	appends *appendSender
-	terms   *termSender
-	dials   *dialQueue
+	// bypass takes the requests that must not wait behind appends.
+	bypass *appendSender
+	terms  *termSender
+	// dials has a value for each dial that counts toward maxDials.
+	dials    chan struct{}
+	arrivals *arrivals
 }
 
 const (
@@ -361,12 +365,15 @@ func (m *Mux) runPeers(ctx context.Context) {
 		}
 		for name := range needed {
 			if needed[name] && stops[name] == nil {
-				p := peer{&beatSender{mux: m, to: name}, newAppendSender(m, name), newTermSender(name), &dialQueue{slots: make(chan struct{}, maxDials)}}
 				life, stop := context.WithCancel(ctx)
+				p := peer{
+					beats: &beatSender{mux: m, to: name}, terms: newTermSender(name),
+					appends: &appendSender{mux: m, to: name, ctx: life}, bypass: &appendSender{mux: m, to: name, ctx: life},
+					dials: make(chan struct{}, maxDials), arrivals: new(arrivals),
+				}
 				stops[name] = stop
 				m.setPeer(name, p)
 				running.Go(func() { p.beats.run(life) })
-				running.Go(func() { m.shareWhenWanted(life, name, appendGroup, p.appends.wanted, p.appends.use) })
 				running.Go(func() { m.shareWhenWanted(life, name, termGroup, p.terms.wanted, p.terms.use) })
 			}
 		}

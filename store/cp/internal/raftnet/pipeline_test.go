@@ -27,9 +27,7 @@ func (plainLog) Grown() (<-chan struct{}, uint64)                        { retur
 // leadingMember never gives an append up.
 type leadingMember struct{ idleMember }
 
-func (leadingMember) Abstains() bool         { return false }
-func (leadingMember) Backoff() time.Duration { return 0 }
-func (leadingMember) LostMajority() bool     { return false }
+func (leadingMember) LostMajority() bool { return false }
 
 // fakeFollower accepts the appends that continue its log.
 type fakeFollower struct {

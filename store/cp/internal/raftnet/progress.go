@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
@@ -32,8 +33,8 @@ const (
 	maxSilence = 2 * RequestTimeout
 	// leastRate is the bytes per second that a sender assumes until the cluster version allows reports.
 	leastRate = 16 << 10
-	// slownessMemory is how long a slow request extends the timeouts between two nodes.
-	slownessMemory = 10 * time.Second
+	// slownessMemory is how long after the last sign of a slow request a response may still wait behind it.
+	slownessMemory = RequestTimeout
 	// queueDelay is assumed as soon as a request seems to fill a link. Heartbeats then wait in the link's queue, and
 	// a timeout would expire before the delay could be measured.
 	queueDelay = time.Second
@@ -70,8 +71,9 @@ func (m *Mux) noteSharedProgress() {
 	}
 }
 
-// Slowness returns how long slow requests to or from a node have recently taken, at most RequestTimeout. Heartbeats
-// and votes wait for the same link and the same disks, so their timeouts grow by it. It is 0 on healthy hardware.
+// Slowness returns how long the slow requests to or from a node are taking, at most RequestTimeout. It is 0 on healthy
+// hardware. Responses wait for the same link and the same disks, so the wait for a response grows by it. It must
+// never delay the start of anything.
 func (m *Mux) Slowness(node string) time.Duration {
 	s := m.peer(node).beats
 	if s == nil {
@@ -99,6 +101,36 @@ func (s *slowness) get() time.Duration {
 	return s.longest
 }
 
+// arrivals records when another node was last heard.
+type arrivals struct {
+	// beatAt is when its last shared heartbeat arrived. It is stored after all groups have got that heartbeat.
+	beatAt atomic.Pointer[time.Time]
+	// transfer is noted in each reportPeriod in which a large request is on the link to or from the node.
+	transfer stall.Progress
+}
+
+// noteTransfer records that a large request is on the link to or from a node.
+func (m *Mux) noteTransfer(node string) {
+	if a := m.peer(node).arrivals; a != nil {
+		a.transfer.Note()
+	}
+}
+
+// Silence returns how long a group's leader has been silent, if its last shared heartbeat for the group arrived at
+// heard. While a large request fills the link, the next one is on its way, so up to RequestTimeout does not count.
+// That does not hold if a later heartbeat has arrived without the group.
+func (m *Mux) Silence(leader string, heard time.Time) time.Duration {
+	silence, a := time.Since(heard), m.peer(leader).arrivals
+	if a == nil {
+		return silence
+	}
+	if at := a.beatAt.Load(); at != nil && at.After(heard) {
+		return silence
+	}
+	idle := a.transfer.Idle(heard.Add(-reportPeriod)) - reportPeriod
+	return max(min(silence, idle), silence-RequestTimeout, 0)
+}
+
 // requestReader reads an incoming connection, and reports the progress of its requests. It waits without a limit
 // between two requests, and fails if the sender falls silent within one. After an error all reads fail.
 type requestReader struct {
@@ -121,6 +153,8 @@ type requestReader struct {
 	since   time.Time
 	periods time.Duration
 	ticking bool
+	// waitingSince is when the last wait for bytes began.
+	waitingSince time.Time
 }
 
 func (m *Mux) newRequestReader(conn net.Conn, send func(report)) *requestReader {
@@ -185,12 +219,26 @@ func (r *requestReader) noteRead(starved int, arrived bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.starved, r.arrived = starved, r.arrived || arrived
+	if starved > 0 {
+		r.waitingSince = time.Now()
+	}
+}
+
+// inTransit reports whether a request is incomplete, and its sender has not fallen silent.
+func (r *requestReader) inTransit() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.starved > 0 && time.Since(r.waitingSince) < RequestTimeout
 }
 
 func (r *requestReader) tick() {
 	due, delay := r.due()
+	from := r.conn.RemoteAddr().String()
 	if delay > 0 {
-		r.mux.noteSlow(r.conn.RemoteAddr().String(), delay)
+		r.mux.noteSlow(from, delay)
+	}
+	if r.inTransit() {
+		r.mux.noteTransfer(from)
 	}
 	if due != 0 {
 		r.report(due)

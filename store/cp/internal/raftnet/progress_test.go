@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 func TestAppendFailsOnlyWithoutProgress(t *testing.T) {
@@ -87,32 +88,33 @@ func TestHeartbeatCarriesOnlyChanges(t *testing.T) {
 	}
 }
 
-func TestGroupsTakeTurnsToDialUnlessTheNodeIsOnlyDistant(t *testing.T) {
-	onTwoNodes(t, func(t *testing.T, n *twoNodes) {
-		m := n.muxes["n1"]
-		wantTurns := func(when string, want int) {
-			got := 0
-			for range 2 * maxDials {
-				if end, err := m.awaitDialTurn(t.Context(), "n2"); err == nil {
-					defer end()
-					got++
-				}
+func TestSilenceExcludesOnlyTheWaitBehindATransfer(t *testing.T) {
+	for name, tt := range map[string]struct {
+		transfer, after, want time.Duration
+		laterBeat             bool
+	}{
+		"no transfer":          {after: time.Second, want: time.Second},
+		"during a transfer":    {transfer: time.Second},
+		"after a transfer":     {transfer: time.Second, after: time.Second, want: time.Second - reportPeriod},
+		"long transfer":        {transfer: RequestTimeout + time.Second, want: time.Second},
+		"no longer the leader": {transfer: time.Second, laterBeat: true, want: time.Second},
+	} {
+		linktest.Bubble(t, func(t *testing.T) {
+			a, heard := new(arrivals), time.Now()
+			m := &Mux{peers: map[string]peer{"n2": {arrivals: a}}}
+			a.beatAt.Store(&heard)
+			if tt.transfer > 0 {
+				time.Sleep(tt.transfer)
+				m.noteTransfer("n2")
 			}
-			if got != want {
-				t.Errorf("%s: %d dials at a time, want %d", when, got, want)
+			if tt.laterBeat {
+				a.beatAt.Store(new(time.Now()))
 			}
-		}
-		n.share()
-		wantTurns("near", maxDials)
-		n.openDistant(new(fakeFollower))
-		time.Sleep(5 * time.Second)
-		wantTurns("distant", 2*maxDials)
-		for range maxDials + 1 {
-			m.noteDial("n2", time.Second, nil)
-		}
-		wantTurns("after a pause", 2*maxDials)
-		time.Sleep(time.Second)
-		m.noteDial("n2", time.Second, nil)
-		wantTurns("distant and slow", maxDials)
-	})
+			time.Sleep(tt.after)
+
+			if got := m.Silence("n2", heard); got != tt.want {
+				t.Errorf("%s: got %v, want %v", name, got, tt.want)
+			}
+		})
+	}
 }

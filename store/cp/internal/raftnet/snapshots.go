@@ -86,7 +86,7 @@ func release(data io.Reader) {
 func (t *Transport) awaitAnswer(id raft.ServerID, target raft.ServerAddress, sent *raft.InstallSnapshotRequest, rest time.Duration) {
 	beat := &raft.AppendEntriesRequest{RPCHeader: sent.RPCHeader, Term: sent.Term}
 	for wait := firstRetry; sleep.For(t.ctx, max(rest, wait)) == nil; rest, wait = 0, min(2*wait, lastRetry) {
-		if t.cfg.Member.Stale(sent.Term, string(id)) || t.network.AppendEntries(id, target, beat, new(raft.AppendEntriesResponse)) == nil {
+		if t.cfg.Member.Stale(sent.Term, string(id)) || t.sendHeartbeat(id, target, beat, new(raft.AppendEntriesResponse)) == nil {
 			return
 		}
 	}

@@ -83,19 +83,17 @@ type Member interface {
 	LostMajority() bool
 	// Abstains reports whether the member leaves the next election to the others.
 	Abstains() bool
-	// Backoff returns by how much the member's campaigns are extended.
-	Backoff() time.Duration
+	// AwaitsOutcome reports whether the member has known no leader of its current term.
+	AwaitsOutcome() bool
 	// Campaigns reports whether the member is a candidate at the given term.
 	Campaigns(term uint64) bool
-	// ShortenCampaign removes the backoff from the current campaign.
-	ShortenCampaign()
 	// Heartbeat processes a shared heartbeat. pause is the longest recent pause between two of them.
 	// It returns false if the member does not follow that leader in that term.
 	Heartbeat(leader string, term uint64, match Position, pause time.Duration) bool
 	// Receiving is called while a request of another member is arriving slowly.
 	Receiving(from string)
 	// CheckTimeouts adjusts Raft's time-outs, so that the member campaigns if its leader has been
-	// silent for too long. It returns after which time to call it again.
+	// silent for too long, or its campaign is lost. It returns after which time to call it again.
 	CheckTimeouts() time.Duration
 }
 
@@ -276,6 +274,16 @@ func (t *Transport) sendAppend(id raft.ServerID, target raft.ServerAddress, args
 	return err
 }
 
+// sendHeartbeat makes one attempt to send one of Raft's own heartbeats.
+func (t *Transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	message := toAppend(t.cfg.Group, t.cfg.Lineage.Own(), args)
+	err := t.mux.exchangeShared(t.ctx, t.mux.peer(string(target)).bypass.open(), message, 0, resp)
+	if errors.Is(err, errNotShared) {
+		return t.network.AppendEntries(id, target, args, resp)
+	}
+	return err
+}
+
 // sendUnshared sends an append over a connection of the group, and adapts the size of later appends to the time
 // that it took to arrive. The follower's disk does not count, because smaller appends would only need more syncs.
 func (t *Transport) sendUnshared(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
@@ -303,19 +311,6 @@ func (t *Transport) noteProgress(id raft.ServerID, term uint64) {
 	t.cfg.Progress.Note()
 	t.catchUps.advanced(id)
 	t.noteAttempt(string(id), term, nil)
-}
-
-// RequestVote asks a member for its vote, and reports the request and its answer.
-func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	t.cfg.Tap.SendVoteRequest(string(id), args.Term)
-	err := t.network.RequestVote(id, target, args, resp)
-	if t.ballot.add(args.Term, 1) == len(t.cfg.Member.Voters())-1 && t.cfg.Member.Backoff() > 0 {
-		go t.endLostCampaign(args.Term)
-	}
-	if err == nil {
-		t.cfg.Tap.ReceiveVote(string(id), args.Term)
-	}
-	return err
 }
 
 // receive processes a request of another member. It reports appends, requests for votes, and their answers.

@@ -47,6 +47,9 @@ const (
 
 const (
 	maxIdleConns = 3 // to each member
+	// maxDials limits the connections for entries that the groups open to one node at a time. On a narrow
+	// link, more TLS handshakes would all time out together.
+	maxDials = 8
 	// requestBuffer holds most requests of a busy leader, so that they take one system call.
 	requestBuffer = 32 << 10
 )
@@ -84,11 +87,16 @@ type request struct {
 	snapshot io.Reader
 	// size is that of the entries or the snapshot.
 	size int64
+	// limit, if not 0, is the time after which the request is abandoned even if it makes progress.
+	limit time.Duration
 	// progress, if not nil, is called for each progress report. The request is abandoned if it returns false.
 	progress func(r report, age time.Duration) bool
 }
 
-var errAbandoned = errors.New("cp: the request is no longer needed")
+var (
+	errAbandoned = errors.New("cp: the request is no longer needed")
+	errDialsBusy = errors.New("cp: other groups are still connecting to the node")
+)
 
 // remoteError is the error text of a response. The connection can be used again.
 type remoteError string
@@ -99,19 +107,6 @@ func (n *network) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *ra
 	return n.call(to, request{kind: appendEntries, args: args, resp: resp, size: int64(sizeOf(args))})
 }
 
-func (n *network) RequestVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return n.call(to, request{kind: requestVote, args: args, resp: resp})
-}
-
-func (n *network) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return n.call(to, request{kind: requestPreVote, args: args, resp: resp})
-}
-
-func (n *network) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	inTime := func(_ report, age time.Duration) bool { return age < RequestTimeout } // Raft accepts no entries meanwhile
-	return n.call(to, request{kind: timeoutNow, args: args, resp: resp, progress: inTime})
-}
-
 func (n *network) LocalAddr() raft.ServerAddress { return raft.ServerAddress(n.node) }
 
 func (n *network) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte { return []byte(addr) }
@@ -120,7 +115,7 @@ func (n *network) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAd
 
 // call sends a request and waits for the response as long as the member reports progress.
 func (n *network) call(to raft.ServerAddress, r request) error {
-	c, err := n.conn(to)
+	c, err := n.conn(to, r.size)
 	if err != nil {
 		return err
 	}
@@ -134,18 +129,20 @@ func (n *network) call(to raft.ServerAddress, r request) error {
 	return err
 }
 
-// conn returns an idle connection to a member, or a new one.
-func (n *network) conn(to raft.ServerAddress) (*peerConn, error) {
+// conn returns an idle connection to a member, or a new one, for a request of the given size.
+func (n *network) conn(to raft.ServerAddress, size int64) (*peerConn, error) {
 	if c := n.takeIdle(to); c != nil {
 		return c, nil
 	}
-	end, err := n.mux.awaitDialTurn(n.ctx, string(to))
-	if err != nil {
-		return nil, err
-	}
-	defer end()
-	if c := n.takeIdle(to); c != nil { // an earlier request has opened it meanwhile
-		return c, nil
+	if dials := n.mux.peer(string(to)).dials; dials != nil && size > 0 {
+		select {
+		case dials <- struct{}{}:
+			defer func() { <-dials }()
+		case <-n.ctx.Done():
+			return nil, raft.ErrTransportShutdown
+		case <-time.After(RequestTimeout):
+			return nil, errDialsBusy
+		}
 	}
 	return n.dial(to)
 }
@@ -255,7 +252,11 @@ func (n *network) awaitResponse(c *peerConn, r request, limit time.Duration) err
 			return c.receive(r.resp)
 		}
 		n.mux.noteSlow(c.member, time.Since(began))
-		if r.progress != nil && !r.progress(report(next), time.Since(began)) {
+		if report(next) == arriving {
+			n.mux.noteTransfer(c.member)
+		}
+		age := time.Since(began)
+		if (r.limit > 0 && age >= r.limit) || (r.progress != nil && !r.progress(report(next), age)) {
 			return errAbandoned
 		}
 	}

@@ -52,6 +52,18 @@ func newNetwork(t *testing.T) *network {
 	return n
 }
 
+func (n *network) RequestVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	return n.call(to, request{kind: requestVote, args: args, resp: resp})
+}
+
+func (n *network) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	return n.call(to, request{kind: requestPreVote, args: args, resp: resp})
+}
+
+func (n *network) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+	return n.call(to, request{kind: timeoutNow, args: args, resp: resp})
+}
+
 // InstallSnapshot uses the connection as Transport.InstallSnapshot does.
 func (n *network) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	c, err := n.dial(to)
@@ -173,7 +185,7 @@ func TestConnectionsToAnEndedProcessAreClosedTogether(t *testing.T) {
 	defer n.closeIdle()
 	var idle []*peerConn
 	for range maxIdleConns {
-		c, err := n.conn("n2")
+		c, err := n.conn("n2", 0)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -111,10 +111,10 @@ func (g State) Problem() string {
 		return fmt.Sprintf("%s %s", g.name(), g.closed)
 	case !g.Status.Ready:
 		return fmt.Sprintf("%s: %s", g.name(), g.Status.Detail)
+	case g.stuck != "": // it is also the reason why a leader has stepped down
+		return g.name() + " " + g.stuck
 	case g.Status.Mode == store.CP && g.Status.Leader == "":
 		return g.name() + " has no leader"
-	case g.stuck != "":
-		return g.name() + " " + g.stuck
 	}
 	return ""
 }
