@@ -109,18 +109,25 @@ func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 
 var errAbstains = errors.New("cp: the member leaves this election to the others")
 
-// askPreVote sends one request for a pre-vote. A member that responds late may have been storing its own candidacy,
-// or its vote for another. askPreVote then lets that candidate's request for a vote, or its heartbeat, arrive first.
+// askPreVote sends one request for a pre-vote. Another candidate may have begun its term at the same moment, and then
+// its request for a vote, or its heartbeat, is on its way. askPreVote lets that arrive first. It waits longer after a
+// late response, which shows a busy link or a member that was storing a vote.
 func (t *Transport) askPreVote(target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if t.cfg.Member.Abstains() {
 		return errAbstains
 	}
 	began, trip := time.Now(), t.mux.RoundTrip(string(target))
 	err := t.sendElection(target, request{kind: requestPreVote, args: args, resp: resp})
-	if resp.Granted && (t.rivals.grantedBefore(string(target), began) || t.cfg.Member.AwaitsOutcome()) {
-		return sleep.For(t.ctx, min(time.Since(began)-trip, 2*trip+t.cfg.Beat))
+	if resp.Granted && (t.rivals.contest(args.Term) || t.cfg.Member.AwaitsOutcome()) {
+		late := time.Since(began) - trip
+		return sleep.For(t.ctx, min(max(late, t.cfg.Beat/4), t.maxHesitation(string(target))))
 	}
 	return err
+}
+
+// maxHesitation limits the wait of askPreVote after the response of a member.
+func (t *Transport) maxHesitation(member string) time.Duration {
+	return 2*t.mux.RoundTrip(member) + t.cfg.Beat
 }
 
 // RequestVote asks a member for its vote, and reports the request and its answer.

@@ -36,12 +36,16 @@ func (r *rivals) add(request *raft.RequestPreVoteRequest, dueIn time.Duration) {
 	r.byName[string(request.Addr)] = rival{request, time.Now(), time.Now().Add(dueIn)}
 }
 
-// grantedBefore reports whether a candidate got this member's pre-vote shortly before the given time.
-func (r *rivals) grantedBefore(name string, at time.Time) bool {
+// contest reports whether another candidate has recently got this member's pre-vote for a term or a later one.
+func (r *rivals) contest(term uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	other, ok := r.byName[name]
-	return ok && other.grantedAt.Before(at) && at.Sub(other.grantedAt) < RequestTimeout
+	for _, other := range r.byName {
+		if other.request.Term >= term && time.Since(other.grantedAt) < maxSilence {
+			return true
+		}
+	}
+	return false
 }
 
 // headStart returns how long this member's campaign waits for the rivals that precede it.
@@ -63,7 +67,7 @@ func (t *Transport) receivePreVote(rpc raft.RPC, args *raft.RequestPreVoteReques
 	}
 	resp, ok := t.cfg.Process(rpc)
 	if vote, _ := resp.Response.(*raft.RequestPreVoteResponse); vote != nil && vote.Granted {
-		t.rivals.add(args, 2*t.mux.RoundTrip(string(args.Addr))+t.cfg.Beat/4)
+		t.rivals.add(args, 2*t.maxHesitation(string(args.Addr)))
 	}
 	return resp, ok
 }
