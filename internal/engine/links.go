@@ -135,6 +135,22 @@ func Hollow(row []byte) ([]byte, []Link, error) {
 	return assemble(nil, row, func(Link, []byte) error { return nil })
 }
 
+// Skippable reports whether a row is linked, and skip returns true for it. skip gets the row with arbitrary bytes in
+// place of its values, and must not keep it. Skippable reads nothing.
+func Skippable(row []byte, skip func(hollow []byte) bool) bool {
+	if !isLinked(row) {
+		return false
+	}
+	buffer := expansions.Get().(*[]byte)
+	defer expansions.Put(buffer)
+	hollow, _, err := assemble(*buffer, row, func(Link, []byte) error { return nil })
+	if err != nil {
+		return false // expanding the row reports that
+	}
+	*buffer = hollow
+	return skip(hollow)
+}
+
 // LargeRow is the size above which only a few linked rows are read at a time.
 const LargeRow = 64 << 10
 

@@ -217,7 +217,7 @@ func (c *cursor) Read(f feed.Filter, until uint64) ([]store.Change, <-chan struc
 
 // readView returns one batch of the changes up to a revision of the view.
 func (c *cursor) readView(v *kvstate.View, f feed.Filter, until uint64) (changes []store.Change, _ error) {
-	history := v.ChangesFrom(c.next)
+	history := v.ChangesOf(f.Matches, c.next)
 	if c.next > v.Since {
 		history = recentFrom(v, c.next)
 	}

@@ -68,6 +68,44 @@ func TestWatchOfAKeySkipsTheHistoryOnlyIfTheKeyIsUnchanged(t *testing.T) {
 	})
 }
 
+// A watch that read on would hold the large change, which no budget counts yet, while it waits for the next one.
+func TestLargeChangeEndsTheBatchOfAWatch(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, frequent)
+		small := c.put("k", "small").Revision
+		large := c.put("k", strings.Repeat("v", 70_000)).Revision
+		last := c.put("k", "small").Revision
+		w := c.leader().watch(t, store.WatchQuery{Key: "k", From: small})
+		defer w.Close()
+		for _, until := range []uint64{large, last} {
+			seen(t, w, until)
+			if got := w.(*feed.Watch).Passed(); got != until {
+				t.Errorf("the watch has read up to revision %d, want %d", got, until)
+			}
+		}
+	})
+}
+
+func TestWatchFindsItsKeysAmongLargeChangesOfOthers(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, frequent)
+		large := strings.Repeat("v", 70_000)
+		var want []string
+		for _, key := range []string{"other", "k", "other", "other", "k", "other"} {
+			revision := c.put(key, large).Revision
+			if key == "k" {
+				want = append(want, fmt.Sprint(revision, " k=", large))
+			}
+		}
+		last := c.put("k", "last").Revision
+		w := c.leader().watch(t, store.WatchQuery{Key: "k", From: 1})
+		defer w.Close()
+		if got := seen(t, w, last); !slices.Equal(got, append(want, fmt.Sprint(last, " k=last"))) {
+			t.Errorf("the watch has seen %.20q", got)
+		}
+	})
+}
+
 func TestWatchOnAFollowerSurvivesASnapshotInstalledUnderIt(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, frequent)

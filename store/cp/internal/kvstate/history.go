@@ -93,10 +93,26 @@ func (v *View) changeFrom(revision uint64) (c Change, ok bool, err error) {
 
 // ChangesFrom yields the changes at and above a revision, in order. An error is the last element.
 func (v *View) ChangesFrom(revision uint64) iter.Seq2[Change, error] {
+	return v.ChangesOf(func(string) bool { return true }, revision)
+}
+
+// ChangesOf is ChangesFrom for a caller that wants only some keys. It does not read large values for a change that has
+// none of them, and yields that change without events.
+func (v *View) ChangesOf(wanted func(key string) bool, revision uint64) iter.Seq2[Change, error] {
+	unwanted := func(row []byte) bool { return !logcodec.MayChange(row, wanted) }
 	return func(yield func(Change, error) bool) {
 		var failed error
 		prefix := len(v.key(keyChange, ""))
-		rows := v.Scan(v.key(keyChange, string(numberKey(revision))), v.key(keyChange+1, ""), &failed)
+		rows := func(yield func(key, row []byte) bool) {
+			for key, row := range v.Scan(v.key(keyChange, string(numberKey(revision))), v.key(keyChange+1, ""), &failed) {
+				if engine.Skippable(row, unwanted) {
+					row = nil
+				}
+				if !yield(key, row) {
+					return
+				}
+			}
+		}
 		for key, b := range v.ExpandAll(rows, &failed) {
 			c := Change{binary.BigEndian.Uint64(key[prefix:]), new(logpb.Change)}
 			if err := decodeRow("change", b, c.Change); err != nil {

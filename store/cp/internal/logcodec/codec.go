@@ -99,6 +99,27 @@ func PeekRecord(b []byte, m *logpb.Record) error {
 	return proto.Unmarshal(b, m)
 }
 
+// MayChange reports whether the encoded logpb.Change in b may have an event for a wanted key. It reads no value.
+func MayChange(b []byte, wanted func(key string) bool) bool {
+	r := wire.NewReader(b)
+	for encoded := r.Bytes(1); encoded != nil; encoded = r.Bytes(1) {
+		event := wire.NewReader(encoded)
+		key := event.Text(1)
+		event.Bool(2)
+		event.Bool(3)
+		event.Bytes(4)
+		event.Uint(5)
+		event.Uint(6)
+		event.Uint(7)
+		if !event.Done() || wanted(key) { // the event of a prefix has another field
+			return true
+		}
+	}
+	r.Uint(2)
+	r.Uint(3)
+	return !r.Done()
+}
+
 // ParseBatch replaces m by the batch in b. Values may refer to b.
 func ParseBatch(b []byte, m *logpb.Batch) error {
 	r := wire.NewReader(b)

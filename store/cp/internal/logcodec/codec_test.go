@@ -46,3 +46,28 @@ func FuzzBatch(f *testing.F) {
 	put := &logpb.Command{Op: logpb.Command_OP_PUT, Key: "k", Value: []byte("v"), Session: 2, Number: 4, Lowest: 3}
 	fuzzCodec(f, ParseBatch, &logpb.Batch{Version: 1, Commands: []*logpb.Command{put, put}, LeaderMs: 1 << 40})
 }
+
+func TestMayChangeLooksAtEveryEvent(t *testing.T) {
+	other := &logpb.ChangeEvent{Key: "other", Deleted: true, Expired: true, Value: []byte("v"), Replaced: 1, Version: 2, Lease: 3}
+	for _, c := range []struct {
+		name string
+		last *logpb.ChangeEvent
+		want bool
+	}{
+		{"only other keys", other, false},
+		{"the wanted key", &logpb.ChangeEvent{Key: "wanted"}, true},
+		{"a deleted prefix", &logpb.ChangeEvent{Key: "w", Deleted: true, Prefix: true}, true},
+	} {
+		row, err := proto.Marshal(&logpb.Change{Events: []*logpb.ChangeEvent{other, c.last}, LeaderMs: 4, Total: 5})
+		if err != nil {
+			t.Fatal(err)
+		}
+		wanted := func(key string) bool { return key == "wanted" }
+		if got := MayChange(row, wanted); got != c.want {
+			t.Errorf("%s: %t", c.name, got)
+		}
+		if !MayChange(row[:len(row)-1], wanted) {
+			t.Errorf("%s: a damaged change is skipped", c.name)
+		}
+	}
+}
