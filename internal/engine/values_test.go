@@ -2,13 +2,16 @@ package engine
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -62,6 +65,36 @@ func TestExcessReadsOfLargeRowsAreRejected(t *testing.T) {
 	if err := nest(nil); !errors.Is(err, store.Overloaded) || reading != cap(e.largeReads) || len(e.largeReads) > 0 {
 		t.Errorf("%d reads were in progress, %d slots remain taken, and the next read returned %v", reading, len(e.largeReads), err)
 	}
+}
+
+func TestOnlySoManyReadsWaitForTheirTurn(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		const slots, excess = 2, 10
+		e := &Engine{largeReads: make(chan struct{}, slots)}
+		row := binary.AppendUvarint([]byte{linkTag, 1, 0}, 100_000)
+		row = append(row, 1, 0)
+		proceed, results := make(chan struct{}), make(chan error, 1000)
+		for range slots*(1+waitersPerTurn) + excess {
+			go func() {
+				results <- e.inTurn(row, true, func() error {
+					<-proceed
+					return nil
+				})
+			}()
+		}
+		synctest.Wait()
+		for range excess {
+			if err := <-results; !errors.Is(err, store.Overloaded) {
+				t.Errorf("an excess read returned %v", err)
+			}
+		}
+		close(proceed)
+		for range slots * (1 + waitersPerTurn) {
+			if err := <-results; err != nil {
+				t.Fatalf("a waiting read returned %v", err)
+			}
+		}
+	})
 }
 
 func TestLinkedRowReadsWhole(t *testing.T) {
