@@ -3,7 +3,8 @@
 //
 // One rule applies to both. While the node is below its limit, each connection may grow up to a limit of its own.
 // At the node's limit, the connections that hold most give way: they get no more, while those that hold little may
-// exceed the limit. Memory is also taken back, by closing connections.
+// exceed the limit. Memory is also taken back, by closing connections. A connection that has found no room is paced:
+// see [Account.Pause].
 package budget
 
 import (
@@ -40,6 +41,7 @@ type Budget struct {
 	limit    int64
 	patience time.Duration
 	used     atomic.Int64 // only changed with mu held
+	paced    atomic.Int64 // how many accounts are paced
 
 	mu      sync.Mutex
 	holders map[*Account]struct{} // the accounts that hold memory
@@ -73,6 +75,7 @@ type Account struct {
 	// moved counts the bytes that were transferred since the last progress.
 	moved    atomic.Int64
 	progress stall.Progress
+	pace     pace
 
 	// Guarded by the mu of the budget.
 	held int64
@@ -159,10 +162,10 @@ func (a *Account) Add(n int64) {
 // Release returns n bytes to the budget.
 func (a *Account) Release(n int64) { a.Add(-n) }
 
-// Moved reports that the connection has sent or received n bytes. It takes no lock.
+// Moved reports that the connection has sent or received n bytes. Unless it is paced, that takes no lock.
 func (a *Account) Moved(n int) {
 	if a != nil && a.moved.Add(int64(n)) >= progressBytes {
-		a.moved.Store(0)
+		a.transferred(a.moved.Swap(0))
 		a.progress.Note()
 	}
 }

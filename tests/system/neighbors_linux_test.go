@@ -173,7 +173,7 @@ func (h *neighborhood) endure(t *testing.T, do misbehavior, conns int, least tim
 	t.Logf("%d small calls: median %v, longest %v", len(latencies), latencies[len(latencies)/2], slices.Max(latencies))
 	for i, n := range h.nodes {
 		t.Logf("peak of n%d: %v", i+1, peak[i])
-		limit := resources{resident: maxResident, buffers: maxBuffers, goroutines: maxGoroutines, files: nodeFiles / 2}
+		limit := resources{resident: maxResident, buffers: maxBuffers, goroutines: maxGoroutines, files: nodeFiles / 2, sockets: nodeFiles * 3 / 8}
 		if peak[i].max(limit) != limit {
 			t.Errorf("n%d exceeds %v", i+1, limit)
 		}
@@ -291,15 +291,16 @@ func startSmallNode(t *testing.T, name string, flags ...string) smallNode {
 	return n
 }
 
-// resources is what a node holds. resident is the peak since resetPeak.
-type resources struct{ resident, buffers, goroutines, files int }
+// resources is what a node holds. resident is the peak since resetPeak. files includes the sockets.
+type resources struct{ resident, buffers, goroutines, files, sockets int }
 
 func (r resources) max(o resources) resources {
-	return resources{max(r.resident, o.resident), max(r.buffers, o.buffers), max(r.goroutines, o.goroutines), max(r.files, o.files)}
+	return resources{max(r.resident, o.resident), max(r.buffers, o.buffers), max(r.goroutines, o.goroutines), max(r.files, o.files), max(r.sockets, o.sockets)}
 }
 
 func (r resources) String() string {
-	return fmt.Sprintf("%d MiB resident, %.1f MiB of buffers, %d goroutines, %d files", r.resident>>20, float64(r.buffers)/(1<<20), r.goroutines, r.files)
+	return fmt.Sprintf("%d MiB resident, %.1f MiB of buffers, %d goroutines, %d files, %d sockets",
+		r.resident>>20, float64(r.buffers)/(1<<20), r.goroutines, r.files, r.sockets)
 }
 
 // resetPeak resets VmHWM: see proc_pid_clear_refs(5).
@@ -338,18 +339,33 @@ func (n smallNode) resources(t *testing.T) resources {
 	}
 	return resources{
 		resident: number(status, "VmHWM") << 10, buffers: number(metrics, "kv_node_buffer_bytes"),
-		goroutines: number(metrics, "go_goroutines"), files: number(metrics, "process_open_fds"),
+		goroutines: number(metrics, "go_goroutines"), files: number(metrics, "process_open_fds"), sockets: n.sockets(t),
 	}
 }
 
-// awaitRelease waits until the node holds no more than when it was idle. Its own connections and files may have grown.
+func (n smallNode) sockets(t *testing.T) (count int) {
+	descriptors, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", n.pid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, descriptor := range descriptors {
+		target, _ := os.Readlink(descriptor) // it may have been closed
+		if strings.HasPrefix(target, "socket:") {
+			count++
+		}
+	}
+	return count
+}
+
+// awaitRelease waits until the node holds no more than when it was idle. Its own connections may have grown,
+// and the values that it has stored need files.
 func (n smallNode) awaitRelease(t *testing.T, idle resources) {
 	const slack = 20
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 	defer cancel()
 	for range time.Tick(20 * time.Millisecond) {
 		now := n.resources(t)
-		if now.buffers == 0 && now.goroutines <= idle.goroutines+slack && now.files <= idle.files+slack {
+		if now.buffers == 0 && now.goroutines <= idle.goroutines+slack && now.sockets <= idle.sockets+slack {
 			return
 		}
 		if ctx.Err() != nil {

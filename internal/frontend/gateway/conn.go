@@ -69,6 +69,9 @@ func (c *Conn) Await(ctx context.Context, size int64) (held int64, ok bool) {
 	}
 }
 
+// Rejected reports that the node had no room for a request, even if that then waits for room.
+func (c *Conn) Rejected() { c.balance.Account.Rejected(0) }
+
 // Release returns memory of Take.
 func (c *Conn) Release(held int64) {
 	c.mu.Lock()

@@ -1,12 +1,14 @@
 package gateway
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
 	"os"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
@@ -46,6 +48,16 @@ func TransferOf(w http.ResponseWriter, r *http.Request) *Transfer {
 		_ = c.SetWriteDeadline(time.Time{})
 	}
 	return t
+}
+
+// Pause waits until a connection that had a rejection may begin this request, or until ctx ends.
+func (t *Transfer) Pause(ctx context.Context) {
+	t.Conn.balance.Account.Pause(func(d time.Duration) bool {
+		if t.in.From != http.NoBody { // the server's timeout for the body would expire
+			_ = t.in.SetDeadline(time.Now().Add(d + httpHead))
+		}
+		return sleep.For(ctx, d) == nil
+	})
 }
 
 func (t *Transfer) Read(b []byte) (int, error) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"math"
 	"net/http"
 	"strconv"
@@ -125,6 +126,9 @@ func problemOf(status int, seen *replies.Reply, err error) problem {
 func (c *call) problem(status int, seen *replies.Reply, err error) {
 	if failed := c.api.cfg.Failed; failed != nil {
 		failed(err)
+	}
+	if errors.Is(err, store.Overloaded) {
+		c.w.Conn.Rejected()
 	}
 	c.discardBody()
 	if (status == http.StatusServiceUnavailable || status == http.StatusGatewayTimeout) && c.isEventSource() {

@@ -146,6 +146,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer a.open.release(c.w.Conn)
+	c.w.Pause(r.Context())
 	if err := c.enter(); err != nil {
 		c.answer(nil, err)
 		return

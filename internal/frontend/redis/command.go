@@ -262,5 +262,8 @@ func (k *call) fail(err error) {
 	if failed := k.conn.server.cfg.Failed; failed != nil {
 		failed(err)
 	}
+	if errors.Is(err, store.Overloaded) {
+		k.conn.memory.Rejected(0)
+	}
 	k.out.fail(err)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
@@ -164,7 +165,12 @@ func (c *conn) serve(ctx context.Context) {
 		_ = c.out.Flush() // the connection ends in any case
 		c.memory.Close()
 	}()
+	pause := func(d time.Duration) bool {
+		c.await()
+		return c.out.Flush() == nil && sleep.For(ctx, d) == nil
+	}
 	for !c.quit {
+		c.memory.Pause(pause)
 		args, err := c.in.next()
 		var broken protocolError
 		switch {

@@ -266,6 +266,7 @@ func (s *server) answer(r *Incoming) {
 	}
 	r.answer.Sealed = s.handler.Serve(r)
 	if r.answer.Len() > minUnsent && !s.reserve(&r.answer) {
+		s.account.Rejected(int64(r.answer.Len()))
 		r.answer.Free()
 		r.answer.Sealed = s.handler.Fail(r, budget.Dropped(r.Frame.Kind == protocol.ReadAsked))
 	}

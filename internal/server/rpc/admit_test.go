@@ -106,7 +106,6 @@ func TestLargeWritesAreShedWhenTheirMemoryIsTaken(t *testing.T) {
 					t.Errorf("an admitted write: %v, %v", r, err)
 				}
 			}
-			<-time.After(time.Second) // the connection pauses after a rejection
 		}
 	})
 }

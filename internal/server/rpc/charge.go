@@ -137,6 +137,6 @@ func requestsOf(ctx context.Context) int64 {
 // noteRejection tells the caller's connection, if it is one of gRPC, that there was no room for size bytes.
 func noteRejection(ctx context.Context, size int) {
 	if call := meter.CallOf(ctx); call != nil {
-		call.Conn.Rejected(int64(size))
+		call.Conn.Account.Rejected(int64(size))
 	}
 }

@@ -207,6 +207,36 @@ func TestUnaryRequestsBeyondTheShareAreRejected(t *testing.T) {
 	})
 }
 
+func TestRejectionsPauseOnlyTheirConnection(t *testing.T) {
+	onPooled(t, Limits{}, func(t *testing.T, p *pooled) {
+		timeOf := func(kv kvpb.KVClient) time.Duration {
+			began := time.Now()
+			if err := putUnary(t.Context(), kv); err != nil {
+				t.Error(err)
+			}
+			return time.Since(began)
+		}
+		flooder, neighbor := p.connect(nil), p.connect(nil)
+		p.read = func(context.Context, store.Query) (store.Page, error) {
+			<-time.After(time.Second) // all responses are ready at once
+			return store.Page{Items: []store.Item{{Values: [][]byte{largeValue}}}}, nil
+		}
+		var calls sync.WaitGroup
+		for range 64 {
+			calls.Go(func() {
+				_, _ = flooder.Read(t.Context(), &kvpb.ReadRequest{Keyspace: "ks", Shard: 1, Key: keyOf(newFake(), 1)})
+			})
+		}
+		calls.Wait()
+		if took := timeOf(neighbor); took > 0 {
+			t.Errorf("the neighbor has waited for %v", took)
+		}
+		if took := timeOf(flooder); took == 0 || took > 5*time.Second {
+			t.Errorf("the flooder has waited for %v, want the 4 s that its responses take at 16 MiB/s", took)
+		}
+	})
+}
+
 // The window updates for the responses arrive behind a request that has no room.
 func TestLargeGetsAndPutsOfOneStreamDoNotBlockEachOther(t *testing.T) {
 	onPooled(t, Limits{}, func(t *testing.T, p *pooled) {

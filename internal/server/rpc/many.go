@@ -122,9 +122,6 @@ func (s streamServer) Serve(r *multiplex.Incoming) protocol.Sealed {
 
 // Fail answers a request that this node does not know with an empty answer.
 func (s streamServer) Fail(r *multiplex.Incoming, err error) protocol.Sealed {
-	if errors.Is(err, store.Overloaded) { // its response was dropped, and may have been of any size
-		s.conn.Rejected(store.MaxValue)
-	}
 	switch r.Frame.Kind {
 	case protocol.ReadAsked:
 		return fit(&protocol.ReadAnswer{Envelope: errorEnvelope(err)}, asFrame)

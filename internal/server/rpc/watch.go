@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -128,6 +129,9 @@ func (p *place) watch(ctx context.Context, r *kvpb.WatchRequest) (changes store.
 	}
 	q.After = p.session.For(p.group, store.LevelDefault)
 	changes, err = p.replica.Watch(ctx, q)
+	if errors.Is(err, store.Overloaded) {
+		noteRejection(ctx, 0)
+	}
 	if exact, ok := changes.(*feed.Watch); ok && err == nil && r.Since != nil {
 		begin.Revision = exact.Passed()
 	}

@@ -103,6 +103,39 @@ func TestRejectedBodyIsReadForAMinute(t *testing.T) {
 	})
 }
 
+// The paced connections of this budget share 1 MiB per second.
+func TestRejectedUploadPausesOnlyItsConnection(t *testing.T) {
+	overNarrowPipes(t, budget.New(256<<10, 5*time.Second), func(t *testing.T, l *bufconn.Listener) {
+		connect := func() func(value string) (status int, took time.Duration) {
+			conn, err := l.DialContext(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			responses := bufio.NewReader(conn)
+			return func(value string) (int, time.Duration) {
+				began := time.Now()
+				go fmt.Fprintf(conn, "%sContent-Length: %d\r\n\r\n%s", putHead, len(value), value)
+				response, err := http.ReadResponse(responses, nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer response.Body.Close()
+				return response.StatusCode, time.Since(began)
+			}
+		}
+		rejected, neighbor := connect(), connect()
+		if status, _ := rejected(strings.Repeat("v", store.MaxValue)); status == http.StatusOK {
+			t.Fatal("the value fits into the budget")
+		}
+		if status, took := neighbor("v"); status != http.StatusOK || took > 100*time.Millisecond {
+			t.Errorf("the neighbor has the status %d after %v", status, took)
+		}
+		if status, took := rejected("v"); status != http.StatusOK || took < 500*time.Millisecond || took > 2*time.Second {
+			t.Errorf("the next request has the status %d after %v", status, took)
+		}
+	})
+}
+
 func TestUploadsOfOneHTTP2ConnectionShareItsLimit(t *testing.T) {
 	memory := budget.New(4<<20, time.Hour)
 	overNarrowPipes(t, memory, func(t *testing.T, l *bufconn.Listener) {

@@ -81,7 +81,7 @@ func (c *Call) TrySend(size int) bool {
 	}
 	charge := c.Conn.Account.Charge(int64(size))
 	if !c.Conn.memory.Take(charge) {
-		c.Conn.Rejected(charge)
+		c.Conn.Account.Rejected(charge)
 		return false
 	}
 	c.queue(charge)
@@ -146,16 +146,17 @@ func (c *Call) receive(b []byte) {
 // announce charges a request of size bytes in full, so that every request that is admitted can also be completed.
 // If it gets no room, a unary call is rejected. A streaming call cannot reject one of its requests, so it exceeds the limit.
 func (c *Call) announce(size int64, mayWait bool) {
+	c.Conn.Account.Pause(c.sleep)
 	charge := messagePrefix + size
 	switch {
-	case c.slotless, size > protocol.MaxMessage: // the handler or gRPC rejects it
+	case c.ended, c.slotless, size > protocol.MaxMessage: // the handler or gRPC rejects it
 		c.prepaid = false
 	case c.Conn.memory.Take(charge):
 		c.prepaid = true
 	default:
+		c.Conn.Account.Rejected(0) // its bytes count as they arrive
 		c.prepaid = mayWait && c.awaitMemory(charge)
 		if !c.prepaid && c.kind == unary {
-			c.Conn.Rejected(size)
 			c.decide(budget.Refused())
 		}
 	}
@@ -182,14 +183,9 @@ func (c *Call) awaitMemory(n int64) bool {
 		}
 		limit = briefWait
 	}
-	c.setIncomplete(false)
 	for end := time.Now().Add(limit); time.Now().Before(end); {
-		conn.mu.Unlock()
-		conn.SendReceipt()
-		<-time.After(budget.RetryInterval)
-		conn.mu.Lock()
 		switch {
-		case c.ended:
+		case !c.sleep(budget.RetryInterval):
 			return false
 		case conn.memory.Take(n):
 			return true
@@ -198,6 +194,17 @@ func (c *Call) awaitMemory(n int64) bool {
 		}
 	}
 	return false
+}
+
+// sleep stops reading the connection for a moment, and reports whether the call is still open. The client sees that
+// the node is alive, and the call does not count as incomplete.
+func (c *Call) sleep(d time.Duration) bool {
+	c.setIncomplete(false)
+	c.Conn.mu.Unlock()
+	c.Conn.SendReceipt()
+	<-time.After(d)
+	c.Conn.mu.Lock()
+	return !c.ended
 }
 
 // decide sets the result of Admit, unless it has one.

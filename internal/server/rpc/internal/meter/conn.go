@@ -37,8 +37,6 @@ type Conn struct {
 	in, out frames
 	// writes counts each beginning and each end of Write.
 	writes atomic.Uint64
-	// resume is when the connection may be read again after a rejection. It is nil without one.
-	resume atomic.Pointer[time.Time]
 	// These count the responses that are not written yet, the calls that are in the middle of a request, the requests of
 	// streaming calls, and the calls without a slot. They change with mu held.
 	unsent, incomplete, streamed, slotless atomic.Int64
@@ -104,21 +102,10 @@ func (*Conn) AuthType() string { return "meter" }
 // FromNode reports whether the connection comes from another node.
 func (c *Conn) FromNode() bool { return c.fromNode }
 
-// Rejected reports that the node had no room for a call with a message of size bytes. The connection then is not read
-// for a moment, or a client that ignores rejections would keep the node busy with more.
-func (c *Conn) Rejected(size int64) {
-	if !c.fromNode {
-		c.resume.Store(new(c.meter.pace(size)))
-	}
-}
-
-// Read waits after rejections, and while the next request has to wait for memory.
+// Read waits while the next request has to pause, or to wait for memory.
 func (c *Conn) Read(b []byte) (int, error) {
 	for c.slotless.Load() >= maxSlotless {
 		<-time.After(budget.RetryInterval)
-	}
-	if c.reader.Buffered() == 0 && c.resume.Load() != nil {
-		<-time.After(time.Until(*c.resume.Swap(nil)))
 	}
 	n, err := c.reader.Read(b)
 	c.in.scan(b[:n])
@@ -164,7 +151,7 @@ func (c *Conn) open(k kind) *Call {
 	if !c.meter.takeSlot(len(c.calls)) {
 		call.slotless = true
 		c.slotless.Add(1)
-		c.Rejected(0)
+		c.Account.Rejected(0)
 	}
 	call.lastSent = c.lastEnded == call.stream
 	if k == unary && !call.lastSent {

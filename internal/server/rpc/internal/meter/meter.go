@@ -10,7 +10,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,14 +26,6 @@ import (
 // maxHeaders limits the metadata of a call, which is not charged.
 const maxHeaders = 16 << 10
 
-// All connections together may have wastedRate bytes rejected per second, of which a call counts as at least
-// wastedCall. So a single client hardly pauses after a rejection, and each of a crowd pauses for up to maxPause.
-const (
-	wastedRate = 64 << 20
-	wastedCall = 16 << 10
-	maxPause   = time.Second
-)
-
 // Meter holds the limits of a server.
 type Meter struct {
 	// Memory is charged for messages. It may be nil.
@@ -46,10 +37,6 @@ type Meter struct {
 
 	calls atomic.Int64
 	kinds map[string]kind // by the full name of the method
-
-	mu sync.Mutex
-	// paced is when the rejections so far are within wastedRate.
-	paced time.Time
 }
 
 // kind says how many messages the calls of a method have.
@@ -121,16 +108,6 @@ func (m *Meter) tooManyCalls() error {
 		Msg: fmt.Sprintf("this node has %d open gRPC calls, which is the limit for its --memory", m.MaxCalls),
 		Try: "fewer calls and watches at a time, or more --memory",
 	}
-}
-
-// pace counts a rejection, and returns when its connection may be read again.
-func (m *Meter) pace(size int64) time.Time {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	now := time.Now()
-	pause := max(m.paced.Sub(now), 0) + time.Duration(max(size, wastedCall))*time.Second/wastedRate
-	m.paced = now.Add(min(pause, maxPause))
-	return m.paced
 }
 
 // takeSlot counts a new call of a connection that then has held calls, and reports whether it is admitted.
