@@ -53,12 +53,16 @@ func (r *run) runLiveness(ctx context.Context, n *findings) error {
 		return fmt.Errorf("the cluster is not healthy before the liveness phase: %w", err)
 	}
 	_, inMemory := r.cluster.(memoryCluster)
-	measured := measureDelays()
-	err := liveness.Run(ctx, r.cluster.(liveness.Cluster), liveness.Config{
+	cfg := liveness.Config{
 		CP: r.keyspaces[chosen[0]], AP: r.keyspaces[chosen[1]], Seed: r.Load.Seed, Progress: r.progress,
 		Slack: 2 * max(0, r.Load.Timeout-time.Second), OnlyCuts: r.World == "netns", Preset: r.LivenessPreset,
 		InMemory: inMemory, OldNodes: r.Program != "",
-	}, r.rec)
+	}
+	if !r.StartsAtFirstVersion() {
+		cfg.CreateCP = r.createServingCP
+	}
+	measured := measureDelays()
+	err := liveness.Run(ctx, r.cluster.(liveness.Cluster), cfg, r.rec)
 	if d := measured(); d.tooBusy() != "" {
 		n.delays = d
 	}
@@ -69,4 +73,14 @@ func (r *run) runLiveness(ctx context.Context, n *findings) error {
 		return fmt.Errorf("the cluster is not healthy after the liveness phase: %w", err)
 	}
 	return nil
+}
+
+// createServingCP adds a cp keyspace to the run, and waits until all its groups serve.
+func (r *run) createServingCP(ctx context.Context, groups uint32) (shard.Keyspace, error) {
+	k, err := r.createKeyspace(ctx, shard.Keyspace{Name: "failover-" + suffix(), Mode: store.CP, Groups: groups})
+	if err != nil {
+		return k, err
+	}
+	r.keyspaces = append(r.keyspaces, k)
+	return k, r.await(ctx, settleLimit, r.serves)
 }

@@ -18,6 +18,8 @@ type caller struct {
 	at      string          // client.Config.At
 	session *client.Session // nil for the client's own
 	id      int
+	// isConnected is set if the client has made calls before, and makes no first cp write. It needs no extra time.
+	isConnected bool
 }
 
 // anyCall makes one call of a random kind, on cp or ap.
@@ -125,9 +127,10 @@ func (k *keyspace) put(ctx context.Context, ks *client.Keyspace, key string, val
 	return res, err
 }
 
-func (c *caller) read(k *keyspace, key string, level store.Level) {
+// read reads a key, and reports whether it has succeeded.
+func (c *caller) read(k *keyspace, key string, level store.Level) bool {
 	call := history.Call{Kind: history.Get, Key: key, Level: level.String()}
-	c.record(k, call, func(ctx context.Context, ks *client.Keyspace) (history.Answer, error) {
+	return c.record(k, call, func(ctx context.Context, ks *client.Keyspace) (history.Answer, error) {
 		item, err := ks.Get(ctx, key, client.At(level))
 		a := history.AnswerOf(item.Proof, err)
 		if err == nil {
@@ -145,7 +148,8 @@ func (c *caller) record(k *keyspace, call history.Call, send func(context.Contex
 		return false
 	}
 	timeout := c.timeout
-	if k == c.cp && call.Kind == history.Put || call.W == "majority" || call.Level == "strong" || call.Level == "quorum" {
+	needsMajority := (k == c.cp && call.Kind == history.Put) || call.W == "majority" || call.Level == "strong" || call.Level == "quorum"
+	if needsMajority && !c.isConnected {
 		timeout = max(timeout, majorityTrips*c.longestTrip)
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, timeout+c.allowed())

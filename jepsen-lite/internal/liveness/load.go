@@ -92,6 +92,8 @@ type application struct {
 	config client.Config
 	idle   *caller // calls only before and after a change of the network
 	bulk   *caller // writes the backlog, offers the overload and holds a lock
+	// connected shares a client with other callers, and gets only the default timeout.
+	connected *caller
 }
 
 // open returns a caller with a new client, which is closed when ctx is canceled. If at is not empty, the client
@@ -126,6 +128,7 @@ func (a *application) startCallers(rng *rand.Rand, p *plan) error {
 		}
 	}
 	writer, a.bulk = pick(rng, writer, mixed), pick(rng, mixed, mixed, pinned)
+	a.connected = &caller{application: a, client: mixed.client, id: mixed.id, isConnected: true}
 	a.repeat(a.ctx, rng, p.rates[p.region[a.region]], func(*rand.Rand) { writer.write(a.ap, store.WLocal) })
 	if p.localOnly {
 		a.repeat(a.ctx, rng, 1, pinned.localCall)

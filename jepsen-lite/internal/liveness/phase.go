@@ -40,7 +40,9 @@ type Cluster interface {
 // Config configures the phase.
 type Config struct {
 	CP, AP shard.Keyspace // with their current placement
-	Seed   int64
+	// CreateCP creates a further cp keyspace, and returns when it serves. It is nil if the cluster allows only few groups.
+	CreateCP func(ctx context.Context, groups uint32) (shard.Keyspace, error)
+	Seed     int64
 	// Slack is added to the grace periods and to the timeout of calls, if the cluster's own links are slow.
 	// The regions then add no distance.
 	Slack time.Duration
@@ -76,6 +78,7 @@ type phase struct {
 	virtual bool
 	load    *load
 	apps    []*application
+	wide    *keyspace // the keyspace of the failover, or nil
 
 	network      history.Network // as last recorded
 	faults       []fault         // in force
@@ -89,24 +92,15 @@ type phase struct {
 func Run(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder) error {
 	rng := rand.New(rand.NewPCG(uint64(cfg.Seed), 0x6c697665))
 	p := &phase{Config: cfg, cluster: cluster, rec: rec, rng: rng, virtual: inVirtualTime(), stopObserver: map[string]func(){}}
-	p.plan = drawPlan(rng, cluster.Nodes(), cfg.OnlyCuts)
-	if !cfg.OnlyCuts && !cfg.OldNodes && rng.IntN(2) == 0 {
-		maxTransfer := maxRealTransfer
-		if p.virtual {
-			maxTransfer = maxVirtualTransfer
-		}
-		p.plan.drawSlowness(rng, cfg.InMemory, maxTransfer)
-	}
-	if cfg.Slack > 0 {
-		p.plan.trips = [3]time.Duration{}
-	} else if !cfg.OnlyCuts && !cfg.OldNodes { // a source of its own leaves the other draws of a seed unchanged
-		p.plan.drawOverload(rand.New(rand.NewPCG(uint64(cfg.Seed), 0x6275727374)), cfg.InMemory)
-	}
+	p.draw()
 	if cfg.Preset != "" {
 		var err error
 		if p.plan, err = presetPlan(rng, cluster.Nodes(), cfg.Preset); err != nil {
 			return err
 		}
+	}
+	if err := p.prepareLeaders(ctx); err != nil {
+		return err
 	}
 	p.load = newLoad(ctx, cfg, p.plan, rec)
 	cfg.Progress("liveness phase: %v", p.plan)
@@ -115,6 +109,31 @@ func Run(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder
 	p.load.stop()
 	p.plan.trips = [3]time.Duration{}
 	return errors.Join(err, p.change(context.WithoutCancel(ctx), ended, nil, nil))
+}
+
+// draw draws the plan. Each later addition has a source of its own, which leaves the other draws of a seed unchanged.
+func (p *phase) draw() {
+	p.plan = drawPlan(p.rng, p.cluster.Nodes(), p.OnlyCuts)
+	maxTransfer := maxRealTransfer
+	if p.virtual {
+		maxTransfer = maxVirtualTransfer
+	}
+	maySlow := !p.OnlyCuts && !p.OldNodes
+	own := rand.New(rand.NewPCG(uint64(p.Seed), 0x6c696e6b73))
+	switch kind := own.IntN(8); {
+	case !maySlow:
+	case kind < 2:
+		p.plan.drawLinks(own, p.InMemory, maxTransfer)
+	case kind == 2 && p.CreateCP != nil:
+		p.plan.drawFailover(own, p.InMemory, p.virtual)
+	case p.rng.IntN(2) == 0:
+		p.plan.drawSlowness(p.rng, p.InMemory, maxTransfer)
+	}
+	if p.Slack > 0 {
+		p.plan.trips = [3]time.Duration{}
+	} else if maySlow {
+		p.plan.drawOverload(rand.New(rand.NewPCG(uint64(p.Seed), 0x6275727374)), p.InMemory)
+	}
 }
 
 // inVirtualTime reports whether a timer fires at the exact nanosecond, which no real one does.
@@ -135,6 +154,15 @@ func (p *phase) run(ctx context.Context) error {
 	if err := p.writeLast(ctx); err != nil {
 		return err
 	}
+	if f := p.plan.failover; f != nil {
+		return p.crashAfterSlowness(ctx, f)
+	}
+	if p.plan.unchanging {
+		return p.hold(ctx, p.plan.faults, nil, func() {
+			p.addBacklog()
+			p.awaitCatchUp(ctx, p.network.Grace)
+		})
+	}
 	if err := p.hold(ctx, p.begin(false), nil, p.addBacklog); err != nil {
 		return err
 	}
@@ -145,11 +173,7 @@ func (p *phase) run(ctx context.Context) error {
 			permanent = append(permanent, f)
 		}
 	}
-	err := p.hold(ctx, permanent, crash, func() {
-		if sleep.For(ctx, grace+p.Slack) == nil {
-			p.load.awaitCatchUp(allowance(permanent, p.plan.backlog.bytes()))
-		}
-	})
+	err := p.hold(ctx, permanent, crash, func() { p.awaitCatchUp(ctx, grace+p.Slack) })
 	o := p.plan.overload
 	if err != nil || o == nil {
 		return err
@@ -176,6 +200,13 @@ func (p *phase) addBacklog() {
 	p.apps[p.plan.backlog.region].bulk.writeBacklog(p.plan.backlog)
 	if p.AP.Durability == store.Memory && p.plan.backlog.mode == store.AP {
 		p.refill = p.plan.backlog.bytes()
+	}
+}
+
+// awaitCatchUp lets the load run for a while, and then waits for the transfers that the faults in force allow.
+func (p *phase) awaitCatchUp(ctx context.Context, after time.Duration) {
+	if sleep.For(ctx, after) == nil {
+		p.load.awaitCatchUp(allowance(p.faults, p.plan.backlog.bytes()))
 	}
 }
 
@@ -245,6 +276,9 @@ func (p *phase) change(ctx context.Context, began time.Time, faults []fault, cra
 	n := history.Network{
 		Since: p.rec.TimeOf(began), Nodes: p.plan.nodes, Grace: p.grace(faults), Convergence: convergence + p.Slack + slow,
 		Keyspaces: []history.Placement{placementOf(p.CP), placementOf(p.AP)}, Virtual: p.virtual,
+	}
+	if p.wide != nil {
+		n.Keyspaces = append(n.Keyspaces, placementOf(p.wide.Keyspace))
 	}
 	for _, f := range faults {
 		n.Cut, n.Down = append(n.Cut, f.cut...), append(n.Down, shard.Without(f.down, n.Down)...)

@@ -24,6 +24,11 @@ type plan struct {
 	faults   []fault
 	backlog  backlog
 	overload *overload // nil if the phase has none
+	failover *failover // nil if the phase has none
+	// unchanging is set if the faults last for the whole phase, which then has only one grace period.
+	unchanging bool
+	// leaders get the leaderships of the cp keyspace in turn, before the phase. If there are none, the cluster chooses.
+	leaders []string
 
 	majorityRate float64 // writes with w=majority per second, in each region
 	sessionRate  float64 // new sessions per second, in each region
@@ -93,10 +98,11 @@ func drawPlan(rng *rand.Rand, nodes []string, onlyCuts bool) *plan {
 	return p
 }
 
-// presets are the plans that planted bugs need. Each has one fault, or an overload.
+// presets are the plans that planted bugs need. Each has one fault, an overload or a failover. Links.Preset names further ones.
 var presets = map[string]struct {
 	fault                string
 	permanent, localOnly bool
+	failover             bool
 	largeValue           store.Mode
 }{
 	"region-returns":    {fault: "region-cut", localOnly: true},
@@ -105,6 +111,7 @@ var presets = map[string]struct {
 	"region-lost-local": {fault: "region-cut", permanent: true, localOnly: true},
 	"node-isolated":     {fault: "isolate", permanent: true},
 	"overload":          {localOnly: true},
+	"slow-then-crash":   {largeValue: store.CP, failover: true},
 	"narrow-cp":         {fault: "narrow", permanent: true, localOnly: true, largeValue: store.CP},
 	"narrow-ap":         {fault: "narrow", permanent: true, localOnly: true, largeValue: store.AP},
 	"narrow-clients":    {fault: "narrow-clients", permanent: true, localOnly: true, largeValue: store.CP},
@@ -113,10 +120,14 @@ var presets = map[string]struct {
 // presetRate, in bytes per second, makes the largest value take longer than any limit on silence.
 const presetRate = 125_000
 
+// presetGroups is the number of groups that fail over in a preset.
+const presetGroups = 16
+
 // presetPlan returns the plan of a preset. Its fault hits the clients or the last node, which is alone in region C.
 func presetPlan(rng *rand.Rand, nodes []string, name string) (*plan, error) {
 	preset, ok := presets[name]
-	if !ok {
+	links, listsLinks := strings.CutPrefix(name, linksPrefix)
+	if !ok && !listsLinks {
 		return nil, fmt.Errorf("there is no preset %q", name)
 	}
 	p := newPlan(nodes)
@@ -126,13 +137,22 @@ func presetPlan(rng *rand.Rand, nodes []string, name string) (*plan, error) {
 	}
 	last := nodes[len(nodes)-1]
 	p.region[last], p.lastWriter, p.majorityRate, p.sessionRate = 2, 2, 3, 6
+	if listsLinks {
+		p.rates, p.majorityRate, p.sessionRate = [3]float64{3, 3, 3}, 1, 1
+		return p, p.presetLinks(links)
+	}
+	if preset.largeValue != 0 {
+		p.backlog = backlog{mode: preset.largeValue, count: 1, size: store.MaxValue}
+	}
+	if preset.failover {
+		p.failover, p.leaders = &failover{node: nodes[0], groups: presetGroups}, nodes[1:]
+		p.faults = []fault{p.narrow(nodes, presetRate, false)}
+		return p, nil
+	}
 	if preset.fault == "" {
 		value := backlog{mode: store.CP, count: 1, size: 4_000}
 		p.overload = &overload{bottleneck: p.narrow(nodes, overloadRate, false), value: value, capacity: overloadRate / 4_000, burst: 5, patience: lockTTL}
 		return p, nil
-	}
-	if preset.largeValue != 0 {
-		p.backlog = backlog{mode: preset.largeValue, count: 1, size: store.MaxValue}
 	}
 	faults := append(p.faultsAround(rng, last), p.narrow([]string{last}, presetRate, false), p.narrow(regions, presetRate, false))
 	f := faults[slices.IndexFunc(faults, func(f fault) bool { return f.name == preset.fault })]
@@ -159,10 +179,12 @@ func (p *plan) faultsAround(rng *rand.Rand, name string) []fault {
 		separate("bridge", region, next),
 		separate("client-cut", regions[home:home+1], shard.Without(region, regions)),
 		pick(rng, oneWay(node, otherNodes), oneWay(otherNodes, node)),
-		{name: "kill", detail: name, down: node},
+		kill(name),
 		{name: "power", detail: strings.Join(p.nodes, ","), crash: p.nodes},
 	}
 }
+
+func kill(node string) fault { return fault{name: "kill", detail: node, down: []string{node}} }
 
 // within returns the nodes and the application of a region.
 func (p *plan) within(region int) []string {
@@ -224,6 +246,9 @@ func (p *plan) String() string {
 	}
 	if b := p.backlog; b.count > 0 {
 		parts = append(parts, fmt.Sprintf("%s adds %d × %d KiB to %s", regions[b.region], b.count, b.size>>10, b.mode))
+	}
+	if f := p.failover; f != nil {
+		parts = append(parts, fmt.Sprintf("%s leads %d more groups", f.node, f.groups))
 	}
 	if p.localOnly {
 		parts = append(parts, "only local calls")

@@ -116,6 +116,11 @@ func (p *plan) drawNarrow(rng *rand.Rand, node string, mayShare bool, maxTransfe
 	if rng.IntN(4) == 0 {
 		ends, shared = regions, false
 	}
+	return p.drawRate(rng, ends, shared, maxTransfer)
+}
+
+// drawRate returns the result of narrow for a rate at which the backlog takes at most maxTransfer.
+func (p *plan) drawRate(rng *rand.Rand, ends []string, shared bool, maxTransfer time.Duration) fault {
 	for rate := pick[int64](rng, 32_000, 32_000, 100_000, 250_000); ; rate *= 2 {
 		if f := p.narrow(ends, rate, shared); f.transferTime(p.backlog.bytes()) <= maxTransfer {
 			return f
