@@ -178,7 +178,8 @@ func (j *janitor) abortRestore(ctx context.Context) bool {
 
 // tickLeaseClock proposes empty entries while the group has leases and no other entries, until ctx ends.
 // The time since the last entry is lost when the leader stops. So the pause is at most a quarter of the
-// time for which it has led, and half of the time until the next lease is due.
+// time for which it has led, and half of the time until the next lease is due. Followers rely on the
+// latter to notice that they lag.
 func (j *janitor) tickLeaseClock(ctx context.Context) {
 	for began := time.Now(); ; {
 		v := j.machine.Current()
@@ -193,7 +194,12 @@ func (j *janitor) tickLeaseClock(ctx context.Context) {
 				return
 			}
 		}
-		if sleep.For(ctx, min(max(min(time.Since(began)/4, j.machine.Expiry().UntilNext()/2), kvstate.MinLeaseTick), maxLeaseTick)) != nil {
+		pause := min(time.Since(began)/4, j.machine.Expiry().UntilNext()/2, maxLeaseTick)
+		select {
+		case <-time.After(max(pause, kvstate.MinLeaseTick)):
+		case <-j.machine.Expiry().Granted(): // the new lease may need a shorter pause
+			continue
+		case <-ctx.Done():
 			return
 		}
 		if now := j.machine.Current(); now != nil && now.Index == v.Index {

@@ -80,7 +80,8 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (page store.Page, err
 		page.Items, err = v.Items(q)
 	}
 	if err == nil {
-		err = r.machine.Expiry().SetRemaining(v.View, page.Items)
+		mayLag := v.served != store.Strong && v.served != store.Bounded && !r.group.Leads()
+		err = r.machine.Expiry().SetRemaining(v.View, page.Items, mayLag)
 	}
 	if err != nil {
 		return page, err

@@ -1,14 +1,18 @@
 package cp_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -129,6 +133,95 @@ func TestNewUsesOfTTLsAndLongTransactionsWaitForTheUpgrade(t *testing.T) {
 		c.leader().version.Raise(clusterversion.Newest)
 		for _, command := range commands {
 			c.do(command)
+		}
+	})
+}
+
+// remainingAt returns the TTL of heldKey that a get and a scan report at a member.
+func (m *member) remainingAt(t *testing.T, level store.Level) (left []time.Duration) {
+	t.Helper()
+	for _, q := range []store.Query{{Key: heldKey, Level: level}, {Prefix: heldKey, Limit: 1, Level: level}} {
+		page, err := m.replica.Read(within(t, time.Second), q)
+		if err != nil || len(page.Items) != 1 || len(page.Items[0].Remaining) != 1 {
+			t.Fatalf("%s: %+v, %v", m.name, page.Items, err)
+		}
+		left = append(left, page.Items[0].Remaining[0])
+	}
+	return left
+}
+
+func TestLaggingFollowerDoesNotReportARenewedLeaseAsExpired(t *testing.T) {
+	const ttl = 10 * time.Second
+	for name, lag := range map[string]func(slowCluster) (stop func()){
+		"cut off": func(c slowCluster) func() {
+			c.setRules(link.Isolate(c.followers[0].name, c.names)...)
+			return func() {}
+		},
+		"behind data": func(c slowCluster) func() { return c.clog(link.Rule{Bandwidth: narrowest}, 1) },
+	} {
+		onSlowCluster(t, name, 3, func(t *testing.T, c slowCluster) {
+			lease := c.hold(ttl)
+			time.Sleep(time.Second)
+			defer lag(c)()
+			for second := range 25 {
+				if err := c.first.keepAlive(t, lease, time.Second); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(time.Second)
+				least := ttl / 10
+				if second >= 10 {
+					least = ttl * 8 / 10
+				}
+				for _, level := range []store.Level{store.Eventual, store.Causal} {
+					if left := c.followers[0].remainingAt(t, level); slices.Min(left) < least || slices.Max(left) > ttl {
+						t.Fatalf("after %d s, %s reads report %v", second+1, level, left)
+					}
+				}
+			}
+		})
+	}
+}
+
+func TestFollowerCountsDownALeaseThatIsNotRenewed(t *testing.T) {
+	onSlowCluster(t, "healthy", 3, func(t *testing.T, c slowCluster) {
+		c.putFor("other", time.Hour) // the leader's pauses grow to a minute
+		time.Sleep(5 * time.Minute)
+		end := time.Now().Add(10 * time.Second)
+		c.hold(10 * time.Second)
+		for time.Sleep(time.Second / 2); time.Until(end) > 0; time.Sleep(time.Second / 5) {
+			if left := c.followers[0].remainingAt(t, store.Eventual); slices.Max(left) > time.Until(end)+time.Second/2 {
+				t.Fatalf("the follower reports %v, want %v", left, time.Until(end))
+			}
+		}
+	})
+	onSlowCluster(t, "the TTL of a key, cut off", 3, func(t *testing.T, c slowCluster) {
+		c.putFor(heldKey, 10*time.Second)
+		time.Sleep(time.Second)
+		c.setRules(link.Isolate(c.followers[0].name, c.names)...)
+		time.Sleep(20 * time.Second)
+		if left := c.followers[0].remainingAt(t, store.Eventual); slices.Max(left) != time.Millisecond {
+			t.Errorf("the follower reports %v for an expired key", left)
+		}
+	})
+}
+
+func TestTransactionBehindDataReportsAnExtendedLease(t *testing.T) {
+	onSlowCluster(t, "narrow", 3, func(t *testing.T, c slowCluster) {
+		lease := c.hold(heldTTL)
+		defer c.clog(link.Rule{Bandwidth: 4 * narrowest}, 2)()
+		renewing, stop := context.WithCancel(t.Context())
+		var holder sync.WaitGroup
+		defer holder.Wait()
+		defer stop()
+		holder.Go(func() {
+			for sleep.For(renewing, time.Second) == nil {
+				_ = c.first.keepAlive(t, lease, time.Second) // the transaction shows a lost lease
+			}
+		})
+		time.Sleep(2 * heldTTL)
+		r, err := c.first.replica.Write(within(t, time.Minute), transaction(store.Step{Op: store.Get, Key: heldKey}))
+		if err != nil || r.Steps[0].Remaining < heldTTL-2*time.Second {
+			t.Errorf("got %+v, %v; want most of %v", r.Steps, err, heldTTL)
 		}
 	})
 }

@@ -259,7 +259,8 @@ func resultOf(a *logpb.Answer, expiry *kvstate.Expiry) store.Result {
 }
 
 // remainingOf returns how long the key of a get step has left. The answer has the time by the lease clock,
-// which is slow after an election. So the time that a read would report counts if it is shorter.
+// which is slow after an election. So the time that a read would report counts if it is shorter. An extension
+// that has not reached the log yet counts too.
 func remainingOf(s *logpb.StepAnswer, expiry *kvstate.Expiry) time.Duration {
 	if s.Lease == 0 {
 		return 0
@@ -268,7 +269,7 @@ func remainingOf(s *logpb.StepAnswer, expiry *kvstate.Expiry) time.Duration {
 	if now, ok := expiry.Lookup(s.Lease); ok {
 		left = min(left, now)
 	}
-	return max(left, time.Millisecond)
+	return max(left, expiry.Extended(s.Lease), time.Millisecond)
 }
 
 // tryFor returns what to try after the group has refused c because of a lease or its size, or "". Refusals

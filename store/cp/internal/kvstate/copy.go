@@ -129,7 +129,7 @@ func (e exportView) Keys(keys scan.Range, yield func(*logpb.KeyCopy) bool) (fail
 			k.CreateRevision, k.ModifyRevision, k.Version = rec.CreateRevision, rec.ModifyRevision, rec.Version
 		}
 		if rec.Lease != 0 {
-			left, err := e.expiry.remainingIn(e.view, rec.Lease)
+			left, err := e.expiry.remainingIn(e.view, rec.Lease, e.expiry.Lookup)
 			if err != nil {
 				return err
 			}

@@ -75,6 +75,7 @@ type timer struct {
 	renewedMS, ttlMS int64 // as in the lease
 	index            int   // in the queue; -1 if it is not there
 	extendable       bool
+	renewable        bool      // its holder is likely to renew it: it was granted, or has been renewed before
 	extendedTo       time.Time // the deadline that Extend has promised
 }
 
@@ -111,7 +112,7 @@ func newExpiry(s *state) *Expiry {
 // Earlier returns a channel that gets a value when a lease is due earlier than all others.
 func (k *Expiry) Earlier() <-chan struct{} { return k.earlier }
 
-// Granted returns a channel that gets a value when the group gets its first lease.
+// Granted returns a channel that gets a value when the group gets its first lease, or one that is due before all others.
 func (k *Expiry) Granted() <-chan struct{} { return k.granted }
 
 // reset replaces all deadlines by those of a state that was loaded or restored.
@@ -154,6 +155,7 @@ func (k *Expiry) shorten(s *state) {
 // add adds or replaces the timer of a lease.
 func (k *Expiry) add(l *logpb.Lease, left time.Duration) {
 	t := &timer{Deadline: Deadline{l.Id, l.Renewals, time.Now().Add(left)}, renewedMS: l.RenewedMs, ttlMS: l.TtlMs, extendable: l.Restarts > 0}
+	t.renewable = !l.Own || l.Renewals > 0
 	if old := k.timers[l.Id]; old != nil {
 		t.extendedTo, t.at = old.extendedTo, t.at.Add(max(0, old.extendedTo.Sub(t.at)))
 	}
@@ -162,6 +164,7 @@ func (k *Expiry) add(l *logpb.Lease, left time.Duration) {
 	heap.Push(&k.queue, t)
 	if t.index == 0 {
 		wake.Notify(k.earlier)
+		wake.Notify(k.granted)
 	}
 }
 
@@ -245,14 +248,54 @@ func (k *Expiry) Lookup(id uint64) (left time.Duration, ok bool) {
 	return max(0, time.Until(t.extendedTo), min(time.Until(t.at), k.clock.left(t.renewedMS, t.ttlMS))), true
 }
 
-// SetRemaining adds the remaining time to those items of a view that have a value and a lease.
-func (k *Expiry) SetRemaining(v *View, items []store.Item) error {
+// Extended returns the time that Extend has promised for a lease and that is still left, or 0.
+func (k *Expiry) Extended(id uint64) time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if t := k.timers[id]; t != nil {
+		return max(0, time.Until(t.extendedTo))
+	}
+	return 0
+}
+
+// tickSlack is how late an entry for the lease clock may reach a follower that does not lag.
+const tickSlack = time.Second
+
+// lookupLagging is Lookup for a replica that may have missed renewals.
+//
+// A leader proposes an entry before three quarters of a lease's remaining time have passed. If none has arrived by
+// then, the replica lags, and the time since its last entry says nothing. The result is then the time as of that entry.
+func (k *Expiry) lookupLagging(id uint64) (left time.Duration, ok bool) {
+	left, ok = k.Lookup(id)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	t := k.timers[id]
+	if t == nil || !t.renewable {
+		return left, ok
+	}
+	byClock, silence := k.clock.left(t.renewedMS, t.ttlMS), time.Since(k.clock.at)
+	switch atLastEntry := byClock + silence; {
+	case silence > atLastEntry/4*3+tickSlack:
+		return max(left, atLastEntry), true
+	case t.extendable: // an election restarts it, so the clock is not slow, whereas the timer runs ahead of late entries
+		return max(left, byClock), true
+	}
+	return left, true
+}
+
+// SetRemaining adds the remaining time to those items of a view that have a value and a lease. mayLag is set if
+// nothing proves that the view is recent.
+func (k *Expiry) SetRemaining(v *View, items []store.Item, mayLag bool) error {
+	lookup := k.Lookup
+	if mayLag {
+		lookup = k.lookupLagging
+	}
 	for i := range items {
 		item := &items[i]
 		if item.Lease == 0 || item.Values == nil {
 			continue
 		}
-		left, err := k.remainingIn(v, item.Lease)
+		left, err := k.remainingIn(v, item.Lease, lookup)
 		if err != nil {
 			return err
 		}
@@ -262,8 +305,8 @@ func (k *Expiry) SetRemaining(v *View, items []store.Item) error {
 }
 
 // remainingIn returns how long a lease of the view has left, and at least a millisecond.
-func (k *Expiry) remainingIn(v *View, lease uint64) (time.Duration, error) {
-	left, ok := k.Lookup(lease)
+func (k *Expiry) remainingIn(v *View, lease uint64, lookup func(uint64) (time.Duration, bool)) (time.Duration, error) {
+	left, ok := lookup(lease)
 	if !ok { // its key has changed since the view
 		l, err := v.leaseRow(lease)
 		if err != nil {
