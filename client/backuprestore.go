@@ -254,7 +254,7 @@ func (r *backupRestorer) stageAndPublish(ctx context.Context, k *logpb.BackupKey
 		return 0, e
 	}
 	if clamped, err = r.fill(ctx, k, staging, staging.Shards("")); err == nil {
-		request := &kvpb.PublishKeyspaceRequest{Backup: r.source(), Name: name, StagingId: staging.ID, SavedId: k.Id}
+		request := &kvpb.PublishKeyspaceRequest{Backup: r.source(), Name: name, StagingId: staging.ID, SavedId: cmp.Or(k.OriginId, k.Id)}
 		if !r.renames() { // the saved grants on the new name were for other data
 			request.Access = &logpb.BackupAccess{Origin: r.access.Origin, Roles: r.access.Roles}
 		}

@@ -591,7 +591,7 @@ type PublishKeyspaceRequest struct {
 	Backup        string                 `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	StagingId     uint64                 `protobuf:"varint,3,opt,name=staging_id,json=stagingId,proto3" json:"staging_id,omitempty"`
-	SavedId       uint64                 `protobuf:"varint,4,opt,name=saved_id,json=savedId,proto3" json:"saved_id,omitempty"` // of the keyspace in the backup
+	SavedId       uint64                 `protobuf:"varint,4,opt,name=saved_id,json=savedId,proto3" json:"saved_id,omitempty"` // by which the grants of the backup name the keyspace
 	Access        *logpb.BackupAccess    `protobuf:"bytes,5,opt,name=access,proto3" json:"access,omitempty"`                   // users may be left out
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

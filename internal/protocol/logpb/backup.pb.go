@@ -122,18 +122,20 @@ func (x *BackupManifest) GetDefaultKeyspace() string {
 
 // BackupKeyspace is the definition of a keyspace, and its saved groups.
 type BackupKeyspace struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Mode          string                 `protobuf:"bytes,3,opt,name=mode,proto3" json:"mode,omitempty"`
-	Groups        uint32                 `protobuf:"varint,4,opt,name=groups,proto3" json:"groups,omitempty"`
-	Replicas      uint32                 `protobuf:"varint,5,opt,name=replicas,proto3" json:"replicas,omitempty"` // as configured, whatever moves are in progress
-	Conflict      string                 `protobuf:"bytes,6,opt,name=conflict,proto3" json:"conflict,omitempty"`
-	W             string                 `protobuf:"bytes,7,opt,name=w,proto3" json:"w,omitempty"`
-	Durability    string                 `protobuf:"bytes,8,opt,name=durability,proto3" json:"durability,omitempty"`
-	Saved         []*BackupGroup         `protobuf:"bytes,9,rep,name=saved,proto3" json:"saved,omitempty"` // by shard
-	LeaderZone    string                 `protobuf:"bytes,10,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`
-	QuotaBytes    uint64                 `protobuf:"varint,11,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Id         uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name       string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Mode       string                 `protobuf:"bytes,3,opt,name=mode,proto3" json:"mode,omitempty"`
+	Groups     uint32                 `protobuf:"varint,4,opt,name=groups,proto3" json:"groups,omitempty"`
+	Replicas   uint32                 `protobuf:"varint,5,opt,name=replicas,proto3" json:"replicas,omitempty"` // as configured, whatever moves are in progress
+	Conflict   string                 `protobuf:"bytes,6,opt,name=conflict,proto3" json:"conflict,omitempty"`
+	W          string                 `protobuf:"bytes,7,opt,name=w,proto3" json:"w,omitempty"`
+	Durability string                 `protobuf:"bytes,8,opt,name=durability,proto3" json:"durability,omitempty"`
+	Saved      []*BackupGroup         `protobuf:"bytes,9,rep,name=saved,proto3" json:"saved,omitempty"` // by shard
+	LeaderZone string                 `protobuf:"bytes,10,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`
+	QuotaBytes uint64                 `protobuf:"varint,11,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`
+	// The ID before its first migration, by which grants name it, or 0. Releases up to 0.7.0 do not write it.
+	OriginId      uint64 `protobuf:"varint,12,opt,name=origin_id,json=originId,proto3" json:"origin_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -241,6 +243,13 @@ func (x *BackupKeyspace) GetLeaderZone() string {
 func (x *BackupKeyspace) GetQuotaBytes() uint64 {
 	if x != nil {
 		return x.QuotaBytes
+	}
+	return 0
+}
+
+func (x *BackupKeyspace) GetOriginId() uint64 {
+	if x != nil {
+		return x.OriginId
 	}
 	return 0
 }
@@ -405,7 +414,7 @@ const file_log_v1_backup_proto_rawDesc = "" +
 	"\tkeyspaces\x18\x04 \x03(\v2\x1d.dialkv.log.v1.BackupKeyspaceR\tkeyspaces\x123\n" +
 	"\x06access\x18\x05 \x01(\v2\x1b.dialkv.log.v1.BackupAccessR\x06access\x12\x18\n" +
 	"\apartial\x18\x06 \x01(\bR\apartial\x12)\n" +
-	"\x10default_keyspace\x18\a \x01(\tR\x0fdefaultKeyspace\"\xba\x02\n" +
+	"\x10default_keyspace\x18\a \x01(\tR\x0fdefaultKeyspace\"\xd7\x02\n" +
 	"\x0eBackupKeyspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -422,7 +431,8 @@ const file_log_v1_backup_proto_rawDesc = "" +
 	" \x01(\tR\n" +
 	"leaderZone\x12\x1f\n" +
 	"\vquota_bytes\x18\v \x01(\x04R\n" +
-	"quotaBytes\"\x99\x01\n" +
+	"quotaBytes\x12\x1b\n" +
+	"\torigin_id\x18\f \x01(\x04R\boriginId\"\x99\x01\n" +
 	"\vBackupGroup\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x12\n" +

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -85,6 +86,52 @@ func TestDeletedKeyspaceGetsItsGrantsBack(t *testing.T) {
 		}
 		must(t, c.c.DeleteKeyspace(t.Context(), "orders"))
 		c.wantGrants("alice carts/ [read], alice carts/a [write]")
+	})
+}
+
+// reshard gives the keyspace orders that many groups.
+func (c *cluster) reshard(groups uint32) {
+	c.t.Helper()
+	progress, err := c.admin().Migrate(c.t.Context(), &kvpb.MigrateRequest{Name: "orders", Groups: groups})
+	for err == nil {
+		_, err = progress.Recv()
+	}
+	if err != io.EOF {
+		c.t.Fatal(err)
+	}
+}
+
+func TestReshardedKeyspaceGetsItsGrantsBack(t *testing.T) {
+	withAndWithoutUsers(t, func(t *testing.T, flag string) {
+		c := start(t, secure)
+		c.create(orders)
+		c.addUser("alice", "orders", "read")
+		c.reshard(2)
+		file, _ := c.save()
+		c.addUser("bob", "orders", "read")
+
+		for _, groups := range []uint32{3, 1} { // the second time, a restored keyspace is resharded
+			c.reshard(groups)
+			c.deleteAndRestore(file, flag)
+			c.wantGrants("alice orders/ [read], bob orders/ [read]")
+		}
+	})
+}
+
+func TestUsersAreRestoredAfterTheKeyspaceWasResharded(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		old := start(t, secure)
+		old.create(orders)
+		old.addUser("alice", "orders", "read")
+		file, _ := old.save()
+		c := start(t, secure)
+		_, err := c.restore(file, "--users=false")
+		must(t, err)
+		c.reshard(2)
+
+		_, err = c.restore(file, "--users")
+		must(t, err)
+		c.wantGrants("alice orders/ [read]")
 	})
 }
 

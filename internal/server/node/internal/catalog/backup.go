@@ -28,7 +28,10 @@ func (c *Catalog) Manifest() *logpb.BackupManifest {
 		if backup.IsStaging(k.Name) {
 			continue
 		}
-		saved := &logpb.BackupKeyspace{Id: k.ID, Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: uint32(k.Replicas), LeaderZone: k.LeaderZone, QuotaBytes: k.Quota}
+		saved := &logpb.BackupKeyspace{
+			Id: k.ID, OriginId: k.OriginID, Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups,
+			Replicas: uint32(k.Replicas), LeaderZone: k.LeaderZone, QuotaBytes: k.Quota,
+		}
 		if k.Mode == store.AP {
 			saved.Conflict, saved.W, saved.Durability = k.Policy.String(), k.W.String(), k.Durability.String()
 		}
@@ -79,8 +82,8 @@ func (v *view) noteRestored(record string) {
 	}
 }
 
-// RestoredFrom returns the ID of the keyspace with the name if it was restored from the backup, and 0 if
-// there is no such keyspace. It returns AlreadyExists for a keyspace of another origin.
+// RestoredFrom returns the ID that the keyspace with the name got when it was restored from the backup, and 0 if
+// there is no such keyspace. Migrations do not change the result. It returns AlreadyExists for a keyspace of another origin.
 func (c *Catalog) RestoredFrom(ctx context.Context, backupID, name string) (uint64, error) {
 	k, _, err := c.recordOf(ctx, name)
 	if errors.Is(err, store.NoSuchKeyspace) {
@@ -93,13 +96,13 @@ func (c *Catalog) RestoredFrom(ctx context.Context, backupID, name string) (uint
 	if err != nil {
 		return 0, err
 	}
-	if string(origin) != originRecord(backupID, k.ID) {
+	if string(origin) != originRecord(backupID, k.Origin()) {
 		return 0, &store.Error{
 			Code: store.AlreadyExists, Keyspace: name, Msg: "there is a keyspace " + name + ", and a restore replaces none",
 			Try: hint.NameTakenInRestore.Try(name),
 		}
 	}
-	return k.ID, nil
+	return k.Origin(), nil
 }
 
 // Filled records which members hold the data that was restored into an ap group. The others become joining members,
@@ -126,7 +129,7 @@ type KeyspaceRestore struct {
 	OwnBackup bool                 // it was saved from this cluster
 	Name      string               // in the backup, and after Publish
 	ID        uint64               // in this cluster
-	SavedID   uint64               // in the backup
+	SavedID   uint64               // in the grants of the backup
 	Roles     []*logpb.CatalogRole // of the backup
 }
 
