@@ -14,8 +14,7 @@ const (
 	stallSyncDelay = time.Hour       // until it is healed
 	stallWriteWait = 2 * time.Second // for Raft's goroutine to have something to write
 	stallSendWait  = 150 * time.Millisecond
-	stallLinkDelay = time.Minute     // delays later messages to the leader, which no longer matter
-	stallExtension = 2 * time.Second // after slow requests, followers wait that much longer for a leader
+	stallLinkDelay = time.Minute // delays later messages to the leader, which no longer matter
 	// Raft gives up a request after two seconds, and then ignores the answer that was held back.
 	// The heal must come before that.
 	stallTime        = 400 * time.Millisecond
@@ -41,7 +40,6 @@ func (n *nemesis) stall(ctx context.Context, leader string) fault {
 	released := false
 	return fault{
 		detail:    link.FormatPartition([]string{leader}, others),
-		extension: stallExtension,
 		healAfter: stallTime,
 		begin: func(ctx context.Context) error {
 			if err := disks.SlowDisk(ctx, leader, stallSyncDelay); err != nil {
