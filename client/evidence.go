@@ -113,6 +113,11 @@ func (k *call) askWithEvidence(ctx context.Context) error {
 		return k.ask(ctx)
 	}
 	n, need, discovery := k.permit.Node, k.need(), k.c.discovery
+	if k.needsLargePing(need) {
+		if err := k.awaitLargePing(ctx); err != nil {
+			return err
+		}
+	}
 	if n.Standing(health.Need{Since: need.Since}, k.began).Able() {
 		if k.needsAcks && !n.Standing(need, k.began.Add(health.MinWait)).Current {
 			discovery.Ping(k.Node) // so that steady writes never wait for one
@@ -137,6 +142,36 @@ func (k *call) askWithEvidence(ctx context.Context) error {
 	}
 	k.Wait.Until = health.AttemptDeadline(ctx, time.Now())
 	return k.ask(ctx)
+}
+
+// needsLargePing reports whether an ap write must wait until a large ping has passed, because a link with a wrong MTU
+// would leave its outcome unknown. An application's client checks that only after a failure. A node checks it for all
+// writes that it forwards, because a small one can be stuck behind the large message of any other caller.
+func (k *call) needsLargePing(need health.Need) bool {
+	if k.repeatable != atSameNode {
+		return false
+	}
+	evidence := k.permit.Node.LargeEvidence()
+	if evidence.Doubted {
+		return need.Class&health.Large != 0
+	}
+	return k.c.local != nil && !evidence.Proven
+}
+
+// awaitLargePing waits for a large ping of the attempt's node, and gives the attempt its time again.
+func (k *call) awaitLargePing(ctx context.Context) error {
+	most := health.MaxWait
+	if k.route.tried == len(k.route.nodes) { // no other node is left
+		most = protocol.KeepaliveTimeout
+	}
+	limit, cancel := deadline.WithSoft(ctx, max(health.MinWait, halfOfTimeLeft(ctx, most)))
+	defer cancel()
+	if err := k.c.discovery.ProveLarge(limit, k.Node); err != nil {
+		k.Wait.Err = limit.Err()
+		return err
+	}
+	k.Wait.Until = health.AttemptDeadline(ctx, time.Now())
+	return nil
 }
 
 // guessedWrong reports whether pings show that an untried node can serve the call, and the node of the last attempt

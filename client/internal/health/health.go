@@ -21,11 +21,14 @@ type Node struct {
 	record
 	circuit    circuit
 	pingPermit Permit
+
+	// LargePingTurn is held during a large ping for which calls wait.
+	LargePingTurn chan struct{}
 }
 
 // New returns a node of which nothing is known. notify is called when the state of its circuit has changed.
 func New(name string, near bool, b Breaker, notify func(from, to circuitbreaker.State)) *Node {
-	n := &Node{notify: notify, record: record{name: name, near: near}}
+	n := &Node{notify: notify, record: record{name: name, near: near}, LargePingTurn: make(chan struct{}, 1)}
 	n.circuit.init(b)
 	return n
 }
@@ -53,7 +56,8 @@ func (n *Node) Assess(need Need, now time.Time) (r Rank, diverted, pingDue bool)
 	n.mu.Lock()
 	defer n.unlock()
 	r = rank(&n.record, need, now).Rank
-	return r, n.circuit.diverts(now), n.mayBeBack(now) || r == Suspect && !now.Before(n.penaltyEnd(need.Class))
+	penaltyOver := r == Suspect && !now.Before(later(n.penaltyEnd(need.Class), n.large.retryAt))
+	return r, n.circuit.diverts(now), n.mayBeBack(now) || penaltyOver
 }
 
 // mayBeBack reports whether an open circuit or a silent node was left alone for long enough. mu must be held.

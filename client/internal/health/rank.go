@@ -76,7 +76,7 @@ func rank(r *record, need Need, now time.Time) Standing {
 		return Standing{Rank: Unable, Current: true}
 	}
 	s := Standing{Current: recent && !evidence.Before(need.Since)}
-	if r.respondedAt.Before(r.penaltyEnd(need.Class)) {
+	if r.respondedAt.Before(r.penaltyEnd(need.Class)) || (need.Class&Binds != 0 && r.large.doubted) {
 		s.Rank = Suspect
 	}
 	switch {

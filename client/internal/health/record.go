@@ -40,6 +40,8 @@ type record struct {
 	// A missed request counts against all calls, and a failed call only against those of its class.
 	missed penalty
 	failed [classes]penalty
+
+	large largePackets
 }
 
 // penalty is the time for which a node is suspect. A call that it serves ends the penalty, but a ping does not.
@@ -92,6 +94,9 @@ func (r *record) note(v Verdict, class Class, began, now time.Time) Verdict {
 	busy := (v == TimedOut || v == TimedOutEarly) && r.answeredAt.After(began) && within(MaxWait, r.answeredAt, now)
 	if (busy || v == Failed) && !failed.servedAt.After(began) {
 		failed.impose(now, class&Binds != 0)
+	}
+	if class&Large != 0 && (v == TimedOut || v == TimedOutEarly) {
+		r.large.doubt(now)
 	}
 	switch {
 	case busy:

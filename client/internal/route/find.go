@@ -119,6 +119,9 @@ func (d *Discovery) startPing(node string) time.Time {
 			d.Ping(node)
 		}
 		d.pinged.All()
+		if v == health.Answered {
+			d.retryLarge(node)
+		}
 	}
 	if !d.tasks.TryGo(func() { end(d.ping(node, health.MaxWait)) }) {
 		end(health.None)

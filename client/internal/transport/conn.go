@@ -254,6 +254,23 @@ func (cc *Conn) Unary(ctx context.Context, method string, request proto.Message,
 	return cc.unary(ctx, method, request, response)
 }
 
+// UnaryOnBulk is Unary on the node's connection for large messages, and waits until that is established. It uses
+// another connection if that one cannot be dialed, because a seed may be the only way to the node.
+func (cc *Conn) UnaryOnBulk(ctx context.Context, method string, request proto.Message, response protocol.Message) (Reach, error) {
+	extra := cc.pool.extraOf(cc, bulk)
+	if extra == nil {
+		return cc.Unary(ctx, method, request, response)
+	}
+	if failure := extra.failure.Load(); failure != nil && *failure != nil {
+		cc.dialExtra(ctx, bulk) // for the next call
+	} else if extra.establish(ctx) == nil {
+		if came, err := extra.unary(ctx, method, request, response); came != Unsent {
+			return came, err
+		}
+	}
+	return cc.Unary(ctx, method, request, response)
+}
+
 // unary is Unary on this connection.
 func (cc *Conn) unary(ctx context.Context, method string, request proto.Message, response protocol.Message) (Reach, error) {
 	if err := protocol.CheckSize(request); err != nil {

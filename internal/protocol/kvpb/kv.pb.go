@@ -3893,7 +3893,9 @@ type TopologyRequest struct {
 	// error that there is none; a node that cannot ask says Unavailable.
 	Keyspace string `protobuf:"bytes,1,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
 	// The digest of the nodes and keyspaces that the caller has, as the Go client computes it; 0 if it has none.
-	Known         uint64 `protobuf:"fixed64,2,opt,name=known,proto3" json:"known,omitempty"`
+	Known uint64 `protobuf:"fixed64,2,opt,name=known,proto3" json:"known,omitempty"`
+	// The node sends it back, which shows that the link carries large packets. Releases up to 0.7.0 ignore it.
+	Padding       []byte `protobuf:"bytes,3,opt,name=padding,proto3" json:"padding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3942,6 +3944,13 @@ func (x *TopologyRequest) GetKnown() uint64 {
 	return 0
 }
 
+func (x *TopologyRequest) GetPadding() []byte {
+	if x != nil {
+		return x.Padding
+	}
+	return nil
+}
+
 type TopologyResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Cluster   string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -3959,6 +3968,7 @@ type TopologyResponse struct {
 	NoMajority []*GroupRef `protobuf:"bytes,11,rep,name=no_majority,json=noMajority,proto3" json:"no_majority,omitempty"`
 	// The groups of this node whose replica does not serve; releases up to 0.5.0 send none.
 	NotServing    []*GroupRef `protobuf:"bytes,12,rep,name=not_serving,json=notServing,proto3" json:"not_serving,omitempty"`
+	Padding       []byte      `protobuf:"bytes,13,opt,name=padding,proto3" json:"padding,omitempty"` // of the request
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4073,6 +4083,13 @@ func (x *TopologyResponse) GetNoMajority() []*GroupRef {
 func (x *TopologyResponse) GetNotServing() []*GroupRef {
 	if x != nil {
 		return x.NotServing
+	}
+	return nil
+}
+
+func (x *TopologyResponse) GetPadding() []byte {
+	if x != nil {
+		return x.Padding
 	}
 	return nil
 }
@@ -10892,10 +10909,11 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05write\x18\x03 \x01(\v2\x1b.dialkv.kv.v1.WriteResponseH\x00R\x05write\x12.\n" +
 	"\x04more\x18\x06 \x03(\v2\x1a.dialkv.kv.v1.ManyResponseR\x04more\x12\x18\n" +
 	"\abatches\x18\a \x01(\bR\abatchesB\b\n" +
-	"\x06answer\"C\n" +
+	"\x06answer\"]\n" +
 	"\x0fTopologyRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x14\n" +
-	"\x05known\x18\x02 \x01(\x06R\x05known\"\xeb\x03\n" +
+	"\x05known\x18\x02 \x01(\x06R\x05known\x12\x18\n" +
+	"\apadding\x18\x03 \x01(\fR\apadding\"\x85\x04\n" +
 	"\x10TopologyResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
@@ -10911,7 +10929,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vno_majority\x18\v \x03(\v2\x16.dialkv.kv.v1.GroupRefR\n" +
 	"noMajority\x127\n" +
 	"\vnot_serving\x18\f \x03(\v2\x16.dialkv.kv.v1.GroupRefR\n" +
-	"notServing\"A\n" +
+	"notServing\x12\x18\n" +
+	"\apadding\x18\r \x01(\fR\apadding\"A\n" +
 	"\bGroupRef\x12\x1f\n" +
 	"\vkeyspace_id\x18\x01 \x01(\x04R\n" +
 	"keyspaceId\x12\x14\n" +

@@ -244,6 +244,7 @@ func (s *kv) Topology(ctx context.Context, r *kvpb.TopologyRequest) (*kvpb.Topol
 	response := protocol.ToTopologyUpdate(topology, r.GetKnown())
 	response.Error = (&place{topology: topology}).explain("topology", r.GetKeyspace(), err)
 	response.NotServing, response.NoMajority = s.impairedGroups(topology)
+	response.Padding = r.GetPadding()
 	return response, nil
 }
 

@@ -40,7 +40,7 @@ func (c *checker) checkCalls() *verdict.Violation {
 			continue
 		}
 		reason := owed(p, g, op)
-		if reason == "" || c.sessionExcuses(p, g, op) || c.restoreExcuses(op) || c.stallExcuses(p, g, op) {
+		if reason == "" || c.sessionExcuses(p, g, op) || c.restoreExcuses(op) || stallExcuses(p, g, op) {
 			continue
 		}
 		if c.owedCalls++; record.Served(op) {
@@ -72,16 +72,10 @@ func owed(p *period, g *group, op *history.Op) string {
 	return ""
 }
 
-// stallExcuses reports whether an ap write may have been forwarded over a stalling link, or was applied by a node that
-// reaches a majority only over such links. Pings do not reveal these links, and the write cannot be retried elsewhere.
-func (c *checker) stallExcuses(p *period, g *group, op *history.Op) bool {
+// stallExcuses reports whether an ap write was applied by a node that reaches a majority only over stalling links.
+// The node could not know that before, and no other node may apply the write again.
+func stallExcuses(p *period, g *group, op *history.Op) bool {
 	half, node := len(g.members)/2, op.ServedBy
-	if op.Code == store.Unknown && !g.cp && op.Node != "" { // a replica forwards it only if it lacks a dependency
-		mayForward := !slices.Contains(g.serving, op.Node) || slices.ContainsFunc(c.writes[groupOf(op)], func(w *history.Op) bool {
-			return w.Begin < op.Begin && !p.linked(op.Node, w.ServedBy) && c.heldAt(p, op.Node, w) > op.Start
-		})
-		return mayForward && len(p.mayReachOf(op.Node, g.serving)) > len(p.linkedTo(op.Node, g.serving))
-	}
 	return op.Code == store.NotReplicated && len(p.linkedTo(node, g.voting)) <= half && len(p.mayReachOf(node, g.voting)) > half
 }
 

@@ -81,11 +81,7 @@ func TestStallingLinksObligeOnlyTheOtherNodes(t *testing.T) {
 	})
 	const unknown = "; 6 put in=A outcome=unknown code=Unknown"
 	checkPairs(t, "failed with Unknown", map[string]string{
-		"a replica does not forward":  stalling + " members=n1,n3" + unknown + " node={n3/n2}",
-		"a ping reveals a cut":        "0 network {cut/stalling}=n1|n2,n3 members=n1,n3" + unknown + " node=n2",
-		"the replica lacks nothing":   stalling + "; 1 put in=B key=old by=n1; 2 replica at=n1 key=old {; 2 replica at=n2 key=old; 2 replica at=n3 key=old/}" + unknown + " node=n2",
-		"it lacks only a later write": stalling + "; {7/1} put in=B key=old by=n1; 7.5 replica at=n1 key=old" + unknown + " node=n2",
-		"it lacks another group's":    stalling + "; 1 put in=B key=old by=n1 shard={1/0}; 2 replica at=n1 key=old" + unknown + " node=n2",
+		"another replica is healthy": "0 network stalling=n2|n1{/,n3} members=n1,n3" + unknown + " node=n2",
 	})
 }
 
