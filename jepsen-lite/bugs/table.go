@@ -183,6 +183,8 @@ var Table = []Row{
 	livenessRow("TimeWholeFrames", Plan{Workload: "causal", Liveness: "narrow-ap", Nodes: 3, Groups: 1}),
 	livenessRow("TimeWholeChanges", Plan{Workload: "causal", Liveness: "narrow-clients", Nodes: 3, Groups: 1}),
 	livenessRow("QueueKeepAlives", Plan{Workload: "causal", Liveness: "overload", Nodes: 3, Groups: 1}),
+	livenessRow("KeepStalledLeader", Plan{Workload: "causal", Liveness: "links n1->n2=mtu,n1->n3=cut", Nodes: 3, Groups: 1}),
+	livenessRow("RememberSlowness", Plan{Workload: "causal", Liveness: "slow-then-crash", Nodes: 3, Groups: 1}),
 }
 
 // livenessRow returns the row of a bug that only the liveness phase reveals. The load before the phase is short.

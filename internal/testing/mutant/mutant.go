@@ -115,6 +115,8 @@ var Bugs = []Bug{
 	{"TimeWholeFrames", "ap: a stream times out while the bytes of a frame still arrive"},
 	{"TimeWholeChanges", "client: a watch times out while the bytes of a change still arrive"},
 	{"QueueKeepAlives", "client: lease keep-alives wait for admission behind writes"},
+	{"KeepStalledLeader", "cp: a leader that cannot commit stays unless it hears from a majority without itself"},
+	{"RememberSlowness", "cp: nobody campaigns for 20 s after a slow request"},
 }
 
 // Names returns the names of the planted bugs.

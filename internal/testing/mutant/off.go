@@ -114,6 +114,8 @@ const (
 	TimeWholeFrames            = false // ap: a stream times out while the bytes of a frame still arrive
 	TimeWholeChanges           = false // client: a watch times out while the bytes of a change still arrive
 	QueueKeepAlives            = false // client: lease keep-alives wait for admission behind writes
+	KeepStalledLeader          = false // cp: a leader that cannot commit stays unless it hears from a majority without itself
+	RememberSlowness           = false // cp: nobody campaigns for 20 s after a slow request
 )
 
 // Name returns the selected bug; in this build "".

@@ -122,6 +122,8 @@ var (
 	TimeWholeFrames            = name == "TimeWholeFrames"            // ap: a stream times out while the bytes of a frame still arrive
 	TimeWholeChanges           = name == "TimeWholeChanges"           // client: a watch times out while the bytes of a change still arrive
 	QueueKeepAlives            = name == "QueueKeepAlives"            // client: lease keep-alives wait for admission behind writes
+	KeepStalledLeader          = name == "KeepStalledLeader"          // cp: a leader that cannot commit stays unless it hears from a majority without itself
+	RememberSlowness           = name == "RememberSlowness"           // cp: nobody campaigns for 20 s after a slow request
 )
 
 // variable is the environment variable that selects the bug.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
 )
 
@@ -86,6 +87,9 @@ func (t *timers) LostMajority() bool {
 		return false
 	}
 	s, last := t.followers(), t.recentResignation()
+	if mutant.KeepStalledLeader && s.responding && !s.dispensable {
+		return false
+	}
 	var backoff time.Duration
 	if last != nil {
 		backoff = last.backoff
@@ -118,6 +122,9 @@ func (t *timers) abstention() time.Duration {
 // Abstains reports whether this replica must not campaign yet. A leader that could not commit has the longest log, and
 // would win again. So until some leader commits, it lets the others begin each election.
 func (t *timers) Abstains() bool {
+	if mutant.RememberSlowness && t.slowness() > 0 {
+		return true
+	}
 	r := t.recentResignation()
 	return t.unresolved(r) && r.abstains && t.contested.Idle(r.at) < t.abstention()
 }

@@ -92,6 +92,9 @@ type slowness struct {
 
 func (s *slowness) note(delay time.Duration) {
 	s.longest, s.until = min(max(s.get(), delay), RequestTimeout), time.Now().Add(slownessMemory)
+	if mutant.RememberSlowness {
+		s.until = time.Now().Add(20 * time.Second)
+	}
 }
 
 func (s *slowness) get() time.Duration {
