@@ -220,9 +220,9 @@ func (g *Group) noteProposal(err error) {
 		wake.Notify(g.refused) // otherwise it might be long until the next proposal
 		return
 	}
-	// A transfer waits for one election time-out until the member has caught up, then for a commit,
-	// a dial and a request, and then for another election time-out until the member is elected.
-	limit := 2*g.timers.electionTimeout() + 4*raftnet.RequestTimeout
+	// A transfer waits for one election time-out until the member has caught up, then for a dial and a request,
+	// and then for another election time-out until the member is elected. Slowness may have extended that one.
+	limit := 2*g.timers.retryTimeout() + maxExtension + 4*raftnet.RequestTimeout
 	if took := time.Duration(now - g.refusedSince.Load()); took > limit {
 		g.inst.fail(fmt.Errorf("%w: the leader has been handing its seat over for %v", ErrStuck, took))
 	}

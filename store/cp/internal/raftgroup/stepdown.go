@@ -95,8 +95,10 @@ func (t *timers) LostMajority() bool {
 		backoff = last.backoff
 	}
 	switch {
-	case last != nil && last.term == term:
-		return !s.responding || s.stalled > 0
+	case s.responding && s.stalled == 0:
+		return false
+	case t.unresolved(last) && last.term == term && (last.abstains || !s.responding):
+		return true // it is recorded already
 	case s.responding && s.stalled <= backoff:
 		return false
 	}

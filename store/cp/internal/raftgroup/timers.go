@@ -43,10 +43,12 @@ type timers struct {
 	verifying  atomic.Bool               // Raft is being asked whether it still leads
 	// ledTerm is the last term whose leader this replica has known, or its term at the start.
 	ledTerm atomic.Uint64
-	// contested is noted while a leader is known, and when a term begins. seenTerm is the last term that it has seen.
+	// contested is noted while a leader is known, and when a term begins.
 	contested stall.Progress
-	seenTerm  atomic.Uint64
-	resigned  atomic.Pointer[resignation] // nil if this replica has never stepped down
+	// seenTerm is the term at the last check of the time-outs.
+	seenTerm atomic.Uint64
+	// resigned is nil if this replica has never stepped down.
+	resigned atomic.Pointer[resignation]
 
 	reloading sync.Mutex    // held while Raft's configuration is changed
 	current   time.Duration // Raft's heartbeat time-out; 0 until it was changed

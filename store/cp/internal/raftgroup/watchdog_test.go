@@ -70,7 +70,7 @@ func TestWatchdogCountsOnlyTheTimeTheProcessRan(t *testing.T) {
 func TestRefusalsForATransferAreCountedFromTheFirstInARow(t *testing.T) {
 	r := &Group{inst: newInstance(store.GroupID{}, "n1"), dog: &watchdog{progress: idle}, timers: &timers{timing: Timing{Election: time.Second, Fixed: true}}}
 	r.timers.inst = r.inst
-	limit := int((2*time.Second + 4*raftnet.RequestTimeout) / tick)
+	limit := int((2*time.Second + maxExtension + 4*raftnet.RequestTimeout) / tick)
 	step := func(err error, beats int) bool {
 		for range beats {
 			r.dog.beat()

@@ -31,6 +31,27 @@ func TestOneOfTwoCandidatesWaits(t *testing.T) {
 	}
 }
 
+func TestCampaignWaitsOnlyForVotersThatGrantedPreVotes(t *testing.T) {
+	var trans Transport
+	want := func(when string, counted bool) {
+		t.Helper()
+		if got := trans.VotesCounted(5); got != counted {
+			t.Errorf("%s: got %v, want %v", when, got, counted)
+		}
+	}
+	trans.ballot.begin(&raft.RequestPreVoteRequest{Term: 5})
+	want("without a pre-vote", false)
+	trans.ballot.expect(5, "n2", "n3")
+	trans.ballot.complete(5, "n2")
+	trans.ballot.complete(5, "n4")
+	trans.ballot.complete(4, "n3")
+	want("while a vote is on its way", false)
+	trans.ballot.complete(5, "n3")
+	want("while only a silent voter is left", true)
+	trans.ballot.begin(&raft.RequestPreVoteRequest{Term: 6})
+	want("during the next campaign", false)
+}
+
 // grant grants every vote, and acknowledges every append.
 func grant(rpc raft.RPC) (raft.RPCResponse, bool) {
 	if args, ok := rpc.Command.(*raft.RequestVoteRequest); ok {
