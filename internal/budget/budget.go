@@ -197,6 +197,7 @@ func (a *Account) Close() {
 	if a == nil {
 		return
 	}
+	a.closePace()
 	a.budget.mu.Lock()
 	defer a.budget.mu.Unlock()
 	a.close()

@@ -17,13 +17,20 @@ func pauseOf(a *budget.Account) time.Duration {
 	return time.Since(began)
 }
 
-// The paced connections of the budget share 64 MiB per second.
+// crowd paces so many other connections that one more has a share of 1 MiB per second.
+func (n *node) crowd() (others []*budget.Account) {
+	for range 67 {
+		other := n.holder("other", 0)
+		other.Rejected(0)
+		others = append(others, other)
+	}
+	return others
+}
+
 func TestConnectionsThatFoundNoRoomArePaced(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		name string
-		// others is the number of other connections that are paced.
-		others int
 		// The connection has rejections of size bytes each. After the time idle it transfers moved bytes.
 		rejections int
 		size       int64
@@ -31,24 +38,18 @@ func TestConnectionsThatFoundNoRoomArePaced(t *testing.T) {
 		moved      int
 		want       time.Duration
 	}{
-		{name: "no rejection", others: 63, moved: 100 * mib},
-		{name: "one small call, alone", rejections: 1},
-		{name: "many small calls, alone", rejections: 256, want: 500 * ms},
-		{name: "large responses, alone", rejections: 16, size: mib, want: 250 * ms},
-		{name: "one small call among many", others: 63, rejections: 1, want: 125 * ms},
-		{name: "large responses among many", others: 63, rejections: 2, size: mib, want: 2000 * ms},
-		{name: "a flood among many", others: 63, rejections: 100, size: mib, want: 20_000 * ms},
-		{name: "the pause has begun earlier", others: 63, rejections: 2, size: mib, idle: 1500 * ms, want: 500 * ms},
-		{name: "a small transfer after the pause", others: 63, rejections: 1, idle: 5000 * ms, moved: 2000},
-		{name: "a large transfer after the pause", others: 63, rejections: 1, idle: 5000 * ms, moved: mib, want: 1000 * ms},
-		{name: "a large transfer much later", others: 63, rejections: 1, idle: 11_000 * ms, moved: mib},
-		{name: "the others are no longer paced", others: 63, rejections: 5, size: mib, idle: 12_000 * ms, moved: 16 * mib, want: 250 * ms},
+		{name: "no rejection", moved: 100 * mib},
+		{name: "one small call", rejections: 1, want: 125 * ms},
+		{name: "a burst", rejections: 100, size: mib, want: 500 * ms},
+		{name: "the pause has begun earlier", rejections: 100, size: mib, idle: 400 * ms, want: 100 * ms},
+		{name: "a small transfer after the pause", rejections: 1, idle: 5000 * ms, moved: 2000},
+		{name: "a large transfer after the pause", rejections: 1, idle: 5000 * ms, moved: mib, want: 1000 * ms},
+		{name: "a flood after the pause", rejections: 1, idle: 5000 * ms, moved: 100 * mib, want: 5500 * ms},
+		{name: "a flood much later", rejections: 1, idle: 11_000 * ms, moved: 100 * mib},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			run(t, func(n *node) {
-				for range c.others {
-					n.holder("other", 0).Rejected(0)
-				}
+				n.crowd()
 				a := n.holder("a", 0)
 				for range c.rejections {
 					a.Rejected(c.size)
@@ -63,13 +64,39 @@ func TestConnectionsThatFoundNoRoomArePaced(t *testing.T) {
 	}
 }
 
+func TestTheConnectionsOfOneClientNeverPause(t *testing.T) {
+	run(t, func(n *node) {
+		for _, other := range n.crowd() {
+			other.Close()
+			other.Rejected(mib)
+		}
+		var accounts []*budget.Account
+		for range 4 {
+			accounts = append(accounts, n.holder("a", 0))
+		}
+		for range 100 {
+			for _, a := range accounts {
+				a.Rejected(100 * mib)
+				if pause := pauseOf(a); pause > 0 {
+					n.t.Fatalf("it pauses for %v", pause)
+				}
+			}
+			<-time.After(time.Second)
+		}
+	})
+}
+
+// The crowd keeps finding no room, and the connection transfers a burst before each request.
 func TestOnlyLongPausesProlongThePacing(t *testing.T) {
-	for burst, want := range map[int]time.Duration{32 * mib: 0, 128 * mib: 2 * time.Second} {
+	for burst, want := range map[int]time.Duration{mib / 2: 0, 2 * mib: 2 * time.Second, 100 * mib: 20 * time.Second} {
 		run(t, func(n *node) {
-			a := n.holder("a", 0)
+			others, a := n.crowd(), n.holder("a", 0)
 			a.Rejected(0)
 			var pause time.Duration
 			for range 30 {
+				for _, other := range others {
+					other.Rejected(100 * mib)
+				}
 				a.Moved(burst)
 				pause = pauseOf(a)
 			}
@@ -78,4 +105,20 @@ func TestOnlyLongPausesProlongThePacing(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOtherTransfersDoNotProlongAPause(t *testing.T) {
+	run(t, func(n *node) {
+		n.crowd()
+		a, began := n.holder("a", 0), time.Now()
+		a.Rejected(mib)
+		a.Pause(func(d time.Duration) bool {
+			a.Moved(mib)
+			<-time.After(d)
+			return true
+		})
+		if took := time.Since(began); took != 500*time.Millisecond {
+			n.t.Errorf("the pause has lasted %v", took)
+		}
+	})
 }

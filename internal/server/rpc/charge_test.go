@@ -207,8 +207,16 @@ func TestUnaryRequestsBeyondTheShareAreRejected(t *testing.T) {
 	})
 }
 
+// crowd paces other connections, so that one more pauses.
+func (p *pooled) crowd() {
+	for range 100 {
+		p.memory.Open(nil).Rejected(0)
+	}
+}
+
 func TestRejectionsPauseOnlyTheirConnection(t *testing.T) {
 	onPooled(t, Limits{}, func(t *testing.T, p *pooled) {
+		p.crowd()
 		timeOf := func(kv kvpb.KVClient) time.Duration {
 			began := time.Now()
 			if err := putUnary(t.Context(), kv); err != nil {
@@ -231,8 +239,45 @@ func TestRejectionsPauseOnlyTheirConnection(t *testing.T) {
 		if took := timeOf(neighbor); took > 0 {
 			t.Errorf("the neighbor has waited for %v", took)
 		}
-		if took := timeOf(flooder); took == 0 || took > 5*time.Second {
-			t.Errorf("the flooder has waited for %v, want the 4 s that its responses take at 16 MiB/s", took)
+		if took := timeOf(flooder); took != 500*time.Millisecond {
+			t.Errorf("the flooder has waited for %v, want the first pause", took)
+		}
+	})
+}
+
+// The responses exceed the window of their stream, and its updates arrive behind a request that pauses.
+func TestPauseDoesNotHoldBackResponses(t *testing.T) {
+	onPooled(t, Limits{}, func(t *testing.T, p *pooled) {
+		p.crowd()
+		s := many(t, p.connect(nil))
+		const burst = 20
+		for round := range uint64(2) { // the first one begins the pacing, so that the second has a long pause
+			<-time.After(4 * time.Second)
+			release := make(chan struct{})
+			p.read = func(context.Context, store.Query) (store.Page, error) {
+				<-release
+				return store.Page{Items: []store.Item{{Values: [][]byte{largeValue}}}}, nil
+			}
+			for id := range uint64(burst) {
+				s.get(100*round+id, 0)
+			}
+			<-time.After(100 * time.Millisecond)
+			close(release)
+			synctest.Wait()
+			s.put(100*round+burst, "v")
+			synctest.Wait()
+			began := time.Now()
+			for range burst {
+				if _, err := s.Recv(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if took := time.Since(began); took > time.Second {
+				t.Errorf("the responses have waited for %v", took)
+			}
+			if _, err := s.Recv(); err != nil {
+				t.Fatal(err)
+			}
 		}
 	})
 }

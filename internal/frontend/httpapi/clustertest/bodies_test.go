@@ -103,9 +103,14 @@ func TestRejectedBodyIsReadForAMinute(t *testing.T) {
 	})
 }
 
-// The paced connections of this budget share 1 MiB per second.
 func TestRejectedUploadPausesOnlyItsConnection(t *testing.T) {
-	overNarrowPipes(t, budget.New(256<<10, 5*time.Second), func(t *testing.T, l *bufconn.Listener) {
+	memory := budget.New(256<<10, 5*time.Second)
+	overNarrowPipes(t, memory, func(t *testing.T, l *bufconn.Listener) {
+		time.AfterFunc(45*time.Second, func() { // the upload is still waiting for memory
+			for range 10 {
+				memory.Open(nil).Rejected(0)
+			}
+		})
 		connect := func() func(value string) (status int, took time.Duration) {
 			conn, err := l.DialContext(t.Context())
 			if err != nil {
@@ -130,7 +135,7 @@ func TestRejectedUploadPausesOnlyItsConnection(t *testing.T) {
 		if status, took := neighbor("v"); status != http.StatusOK || took > 100*time.Millisecond {
 			t.Errorf("the neighbor has the status %d after %v", status, took)
 		}
-		if status, took := rejected("v"); status != http.StatusOK || took < 500*time.Millisecond || took > 2*time.Second {
+		if status, took := rejected("v"); status != http.StatusOK || took < 400*time.Millisecond || took > time.Second {
 			t.Errorf("the next request has the status %d after %v", status, took)
 		}
 	})

@@ -10,7 +10,7 @@ import (
 )
 
 // A request that waits for memory stops its whole connection. So it waits for briefWait if that has other calls. Otherwise
-// it waits for longWait, which is less than the server's keepalive allows a connection to be silent.
+// it waits for longWait, including a pause. That is less than the server's keepalive allows a connection to be silent.
 const (
 	briefWait = time.Second
 	longWait  = 40 * time.Second
@@ -146,7 +146,13 @@ func (c *Call) receive(b []byte) {
 // announce charges a request of size bytes in full, so that every request that is admitted can also be completed.
 // If it gets no room, a unary call is rejected. A streaming call cannot reject one of its requests, so it exceeds the limit.
 func (c *Call) announce(size int64, mayWait bool) {
-	c.Conn.Account.Pause(c.sleep)
+	var paused time.Duration
+	c.Conn.Account.Pause(func(d time.Duration) bool {
+		paused += d
+		before := c.Conn.writes.Load()
+		// Responses that gRPC does not write wait for window updates, which the pause would hold back.
+		return c.sleep(d) && (c.Conn.unsent.Load() == 0 || c.Conn.wroteSince(before))
+	})
 	charge := messagePrefix + size
 	switch {
 	case c.ended, c.slotless, size > protocol.MaxMessage: // the handler or gRPC rejects it
@@ -155,7 +161,7 @@ func (c *Call) announce(size int64, mayWait bool) {
 		c.prepaid = true
 	default:
 		c.Conn.Account.Rejected(0) // its bytes count as they arrive
-		c.prepaid = mayWait && c.awaitMemory(charge)
+		c.prepaid = mayWait && c.awaitMemory(charge, longWait-paused)
 		if !c.prepaid && c.kind == unary {
 			c.decide(budget.Refused())
 		}
@@ -173,10 +179,10 @@ func (c *Call) announce(size int64, mayWait bool) {
 	}
 }
 
-// awaitMemory stops reading the connection until it has taken n bytes. It gives up if the call ends, or if the
-// connection needs input to release memory.
-func (c *Call) awaitMemory(n int64) bool {
-	conn, limit := c.Conn, longWait
+// awaitMemory stops reading the connection until it has taken n bytes. It gives up after limit, if the call ends, or if
+// the connection needs input to release memory.
+func (c *Call) awaitMemory(n int64, limit time.Duration) bool {
+	conn := c.Conn
 	if len(conn.calls) > 1 {
 		if c.kind == unary {
 			return false

@@ -201,6 +201,9 @@ func (c *Conn) clientEnded(stream uint32, reset bool) {
 	}
 }
 
+// wroteSince reports whether gRPC has been writing at any time since writes had the value before.
+func (c *Conn) wroteSince(before uint64) bool { return before%2 == 1 || c.writes.Load() != before }
+
 // releaseOrphansWhenIdle releases the orphans once gRPC has stopped writing for a moment. It drops them only when
 // their turn comes, and nothing on the wire shows that.
 func (c *Conn) releaseOrphansWhenIdle() {
@@ -208,7 +211,7 @@ func (c *Conn) releaseOrphansWhenIdle() {
 	time.AfterFunc(budget.RetryInterval, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if len(c.orphans) > 0 && (before%2 == 1 || c.writes.Load() != before) {
+		if len(c.orphans) > 0 && c.wroteSince(before) {
 			c.releaseOrphansWhenIdle()
 			return
 		}
