@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -15,19 +14,16 @@ const least, most = 10 * time.Millisecond, 640 * time.Millisecond
 // waits draws the first waits of many calls, each in order of size.
 func waits(t *testing.T, b Backoff, calls, attempts int) [][]time.Duration {
 	t.Helper()
-	c := &Client{cfg: Config{Attempts: 4, Resilience: Resilience{Backoff: b}.withDefaults()}, pool: transport.NewPool(transport.Config{})}
-	if err := c.cfg.Resilience.validate(); err != nil {
+	b = b.withDefaults()
+	if err := b.validate(); err != nil {
 		t.Fatal(err)
 	}
 	out := make([][]time.Duration, attempts)
 	for range calls {
-		k := &call{operation: operation{c: c}, progress: progress{last: store.AsError(store.Unavailable)}}
+		var last time.Duration
 		for i := range out {
-			next := k.next(t.Context(), failure{stage: circuitsOpen})
-			if !next.again {
-				t.Fatal("it does not go on")
-			}
-			out[i] = append(out[i], next.delay)
+			last = b.wait(i, last)
+			out[i] = append(out[i], last)
 		}
 	}
 	for _, of := range out {
@@ -112,21 +108,5 @@ func TestBackoffRefusesWhatMakesNoSense(t *testing.T) {
 		if _, err := Open(t.Context(), Config{Seeds: []string{"127.0.0.1:7400"}, Resilience: Resilience{Backoff: b}}); store.AsError(err) == nil || store.AsError(err).Code != store.Invalid {
 			t.Errorf("%+v: %v", b, err)
 		}
-	}
-}
-
-func TestNoWaitOutlivesItsCall(t *testing.T) {
-	c := &Client{cfg: Config{Attempts: 4}.withDefaults(), pool: transport.NewPool(transport.Config{})}
-	k := &call{operation: operation{c: c}, progress: progress{last: &store.Error{Code: store.Overloaded, RetryAfter: time.Hour}}}
-	ctx, cancel := k.c.bounded(t.Context(), time.Second)
-	defer cancel()
-	k.retryUntil, _ = ctx.Deadline()
-	if next := k.next(ctx, failure{stage: circuitsOpen}); next.again {
-		t.Errorf("it waits %v", next.delay)
-	}
-	c.cfg.Resilience.Backoff = Backoff{Constant, time.Minute, time.Minute}
-	k.progress.last = store.AsError(store.Unavailable)
-	if next := k.next(ctx, failure{stage: circuitsOpen}); !next.again || next.delay > time.Second/2 {
-		t.Errorf("a long backoff is cut to %v", next.delay)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/transport"
-	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
@@ -49,10 +49,10 @@ func (c *Client) newBackupNodes(ctx context.Context, op string) (*backupNodes, e
 
 // backupStep is a request that any member of a group may serve.
 type backupStep struct {
-	keyspace   shard.Keyspace
-	shard      uint32
-	leader     bool // ask the leader first, instead of last
-	repeatable repeatable
+	keyspace shard.Keyspace
+	shard    uint32
+	leader   bool // ask the leader first, instead of last
+	once     bool // it must not be repeated if it may have been applied
 	// replicates is set if the node is silent while it receives and replicates the data of the request.
 	replicates bool
 	// send makes one attempt. again reports that all members were asked before.
@@ -90,60 +90,46 @@ func isActive(ctx context.Context, cc *transport.Conn, group store.GroupID) bool
 func (b *backupNodes) run(ctx context.Context, s backupStep) (err error) {
 	c, began := b.c, time.Now()
 	defer func() { notify(c.cfg.Observe.Call, CallEvent{b.op, s.keyspace.Name, 0, time.Since(began), err}) }()
-	k := &call{operation: operation{c: c, op: b.op, group: store.GroupID{Keyspace: s.keyspace.ID, Shard: s.shard}, repeatable: s.repeatable}}
-	k.progress.last = errNoMembers
+	kind := call.Inquiry
+	if s.once {
+		kind = call.Transfer
+	}
+	k := c.newCall(kind, b.op, s.keyspace, store.GroupID{Keyspace: s.keyspace.ID, Shard: s.shard})
 	done := b.round(ctx, k, s, false)
 	for end := time.Now().Add(backupPatience); !done && time.Now().Before(end) && c.pause(ctx, backupPause) == nil; {
-		if !c.refresh(ctx, k.keyspace) {
-			return &store.Error{Code: store.NoSuchKeyspace, Op: b.op, Keyspace: k.keyspace.Name, Msg: "the keyspace " + k.keyspace.Name + " was deleted"}
+		if !c.refresh(ctx, k.Keyspace) {
+			return &store.Error{Code: store.NoSuchKeyspace, Op: b.op, Keyspace: k.Keyspace.Name, Msg: "the keyspace " + k.Keyspace.Name + " was deleted"}
 		}
 		done = b.round(ctx, k, s, true)
 	}
-	if k.progress.last == nil {
-		return nil
-	}
-	op := k.operation
-	op.keyspace.Name, op.group = "", store.GroupID{} // the group may be that of the catalog, so the caller names the keyspace
-	return c.forCaller(ctx, k.diagnose(k.progress.outcome(&op, k.Node)))
+	return k.Outcome(ctx)
 }
 
 // round asks each member once, and a named leader next. It reports whether the step is over. k has the result.
-func (b *backupNodes) round(ctx context.Context, k *call, s backupStep, again bool) (done bool) {
-	r, outdated := &k.route, 0
-	k.keyspace = b.c.router.Current(s.keyspace)
-	if (again || s.repeatable != anywhere) && b.c.wasMigrated(k.keyspace) {
-		k.progress.last = migrated()
+func (b *backupNodes) round(ctx context.Context, k *call.Call, s backupStep, again bool) (done bool) {
+	k.Keyspace = b.c.router.Current(s.keyspace)
+	if (again || s.once) && b.c.router.WasMigrated(k.Keyspace) {
+		k.Abort(route.Migrated())
 		return true
 	}
 	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
-		return s.attempt(ctx, cc, k.group, again)
+		return s.attempt(ctx, cc, k.Group, again)
 	}
-	for r.nodes, r.tried = b.order(k.keyspace, k.group, s.leader), 0; r.tried < len(r.nodes); {
-		k.Node, r.tried, k.attempts, k.began = r.nodes[r.tried], r.tried+1, k.attempts+1, time.Now()
-		k.Reach, k.Wait = transport.Unsent, transport.Wait{Until: k.began.Add(backupConnect)} // only connecting obeys it
-		inner, span := k.traceAttempt(ctx)
-		err := b.c.transport.RoundTrip(inner, &k.Exchange)
-		tracing.End(span, err)
-		notify(b.c.cfg.Observe.Attempt, AttemptEvent{k.op, k.keyspace.Name, k.Node, k.failureOf(err), time.Since(k.began)})
-		e := store.AsError(err)
+	outdated := 0
+	return k.Round(ctx, b.order(k.Keyspace, k.Group, s.leader), backupConnect, func(e *store.Error, nodes int) *store.Error {
 		if e == nil {
 			delete(b.failed, k.Node)
-			k.progress.last = nil
-			return true
+			return nil
 		}
 		if e.Code == store.Unsupported && e.Node == "" { // from gRPC, and not from a handler
 			outdated++
-			e = outdatedError(k.Node, outdated >= len(r.nodes))
+			e = outdatedError(k.Node, outdated >= nodes)
 		}
 		if e.Code != store.NotLeader {
 			b.failed[k.Node] = time.Now()
 		}
-		if k.progress = k.progress.after(&k.operation, k.Reach, e); !e.Retryable() || k.progress.maybeApplied || ctx.Err() != nil {
-			return true
-		}
-		k.learn(ctx)
-	}
-	return false
+		return e
+	})
 }
 
 // attempt sends the request of the step to one node, and cancels it if the node is silent.
@@ -161,7 +147,7 @@ func (s backupStep) attempt(ctx context.Context, cc *transport.Conn, group store
 	if err != nil && context.Cause(ctx) == errStalled {
 		return transport.Unanswered, errStalled
 	}
-	return reachOf(err), err
+	return call.ReachOf(err), err
 }
 
 // outdatedError returns the error of a node without backups. It ends the step only if all members are such nodes.

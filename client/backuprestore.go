@@ -374,7 +374,7 @@ func (r *backupRestorer) fillGroup(ctx context.Context, staging shard.Keyspace, 
 	}
 	step := backupStep{keyspace: staging, shard: shard, leader: true, replicates: true}
 	if staging.Mode == store.AP { // a cp group is replaced, so it may be sent again
-		step.repeatable = nowhere
+		step.once = true
 	}
 	step.send = func(ctx context.Context, cc *transport.Conn, w watchdog, _ bool) (err error) {
 		resp, err = r.sendGroup(ctx, cc, w, first, write)

@@ -58,8 +58,9 @@ func (k *Keyspace) GetMulti(ctx context.Context, keys []string, opts ...Option) 
 			return nil, numbered("key", i, err)
 		}
 	}
-	ctx, cancel := k.c.bounded(ctx, o.timeout)
-	defer cancel()
+	timed := k.c.timeout.limit(ctx, o.timeout)
+	defer timed.End()
+	ctx = timed
 	seen, end := k.beginBatch(ctx, o.session)
 	defer end()
 	got := make([]Got, len(keys))
@@ -104,8 +105,9 @@ func (k *Keyspace) Batch(ctx context.Context, commands []store.Command, opts ...
 	if err := checkBatch(commands, o); err != nil {
 		return nil, err
 	}
-	ctx, cancel := k.c.bounded(ctx, o.timeout)
-	defer cancel()
+	timed := k.c.timeout.limit(ctx, o.timeout)
+	defer timed.End()
+	ctx = timed
 	seen, end := k.beginBatch(ctx, o.session)
 	defer end()
 	done := make([]Done, len(commands))

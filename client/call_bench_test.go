@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/client/internal/call"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -17,13 +18,13 @@ func BenchmarkCall(b *testing.B) {
 		b.Fatal(err)
 	}
 	c.discovery.Stop()
-	c.transport = answersAtOnce{}
+	c.caller.Transport = answersAtOnce{}
 	ks := shard.Keyspace{ID: 7, Name: "ks", Mode: store.CP, Groups: 1, Placement: [][]string{{"n1", "n2", "n3"}}}
 	one := func() {
 		ctx, cancel := context.WithTimeout(b.Context(), 2*time.Second)
 		defer cancel()
-		k := &call{operation: operation{c: c, op: "get", keyspace: ks, group: store.GroupID{Keyspace: 7}, prefersLeader: true}}
-		if err := k.run(ctx); err != nil {
+		k := c.newCall(call.LocalRead.AtLeader(), "get", ks, store.GroupID{Keyspace: 7})
+		if err := k.Run(ctx); err != nil {
 			b.Error(err)
 		}
 	}

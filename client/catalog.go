@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/client/internal/call"
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/clusterversion"
@@ -67,7 +68,7 @@ func (c *Client) CreateKeyspace(ctx context.Context, cfg KeyspaceConfig) (*Keysp
 	if cfg.ReadOnly {
 		return nil, &store.Error{Code: store.Invalid, Op: "create", Keyspace: cfg.Name, Msg: "a new keyspace cannot be read-only", Try: "a KeyspaceConfig without ReadOnly"}
 	}
-	timed := withTimeout(ctx, 0, keyspaceTimeout, true)
+	timed := usualTimeout{length: keyspaceTimeout, soft: true}.limit(ctx, 0)
 	defer timed.End()
 	ctx = timed
 	if cfg.LeaderZone != "" {
@@ -128,8 +129,9 @@ func (c *Client) Keyspaces(ctx context.Context) ([]KeyspaceConfig, error) {
 // AlterKeyspace changes how many replicas each group of a keyspace has, and waits until they have the data. Without a
 // deadline it takes a minute at most. If the error is Unknown, the change may still continue.
 func (c *Client) AlterKeyspace(ctx context.Context, name string, replicas uint32) error {
-	ctx, cancel := limited(ctx, 0, keyspaceTimeout)
-	defer cancel()
+	timed := usualTimeout{length: keyspaceTimeout}.limit(ctx, 0)
+	defer timed.End()
+	ctx = timed
 	r := &kvpb.AlterKeyspaceRequest{Name: name, Replicas: replicas}
 	node, err := c.changeCatalog(ctx, "alter", name, kvpb.Admin_AlterKeyspace_FullMethodName, r, new(kvpb.AlterKeyspaceResponse))
 	if err != nil {
@@ -164,8 +166,9 @@ func (c *Client) SetQuota(ctx context.Context, name string, bytes uint64) error 
 // alterSetting sends a request that needs a feature, and waits until the client knows the changed keyspace.
 func (c *Client) alterSetting(ctx context.Context, f clusterversion.Feature, r *kvpb.AlterKeyspaceRequest, changed func(shard.Keyspace) bool) error {
 	name := r.GetName()
-	ctx, cancel := limited(ctx, 0, keyspaceTimeout)
-	defer cancel()
+	timed := usualTimeout{length: keyspaceTimeout}.limit(ctx, 0)
+	defer timed.End()
+	ctx = timed
 	if err := c.checkFeature(ctx, f, "alter", name); err != nil {
 		return err
 	}
@@ -192,8 +195,9 @@ func (c *Client) checkFeature(ctx context.Context, f clusterversion.Feature, op,
 // NoSuchKeyspace. Without a deadline it takes a minute at most. A node that is disconnected deletes
 // its replicas when it learns of this.
 func (c *Client) DeleteKeyspace(ctx context.Context, name string) error {
-	ctx, cancel := limited(ctx, 0, keyspaceTimeout)
-	defer cancel()
+	timed := usualTimeout{length: keyspaceTimeout}.limit(ctx, 0)
+	defer timed.End()
+	ctx = timed
 	k, err := c.lookUp(ctx, name)
 	if err != nil {
 		return c.Keyspace(name).explain(err)
@@ -215,9 +219,9 @@ func (c *Client) changeCatalog(ctx context.Context, op, keyspace, method string,
 		return "", c.Keyspace(keyspace).explain(err)
 	}
 	catalog, _ := c.router.Topology().KeyspaceByID(store.CatalogKeyspace)
-	k := &call{operation: operation{c: c, op: op, keyspace: catalog, group: store.CatalogGroup, prefersLeader: true, needsLeader: true, repeatable: nowhere}}
+	k := c.newCall(call.CatalogChange, op, catalog, store.CatalogGroup)
 	if c.cfg.At != "" {
-		k.pick = func([]string) []string { return []string{c.cfg.At} }
+		k.Pick = func([]string) []string { return []string{c.cfg.At} }
 	}
 	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
 		if c.cfg.At == "" {
@@ -227,11 +231,11 @@ func (c *Client) changeCatalog(ctx context.Context, op, keyspace, method string,
 		}
 		came, err := cc.Unary(ctx, method, request, response)
 		if came == transport.Unanswered {
-			came = reachOf(err)
+			came = call.ReachOf(err)
 		}
 		return came, err
 	}
-	if err = k.run(ctx); err == nil {
+	if err = k.Run(ctx); err == nil {
 		return k.Node, nil
 	}
 	e := storeerr.Copy(err)

@@ -20,6 +20,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/dialkv/dialkv/client/internal/background"
+	"github.com/dialkv/dialkv/client/internal/call"
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/recording"
 	"github.com/dialkv/dialkv/client/internal/retrybudget"
@@ -149,17 +150,15 @@ func (c Config) validate() error {
 
 // Client is a handle on a cluster. It is safe for concurrent use.
 type Client struct {
-	admitter admitter
-	cfg      Config
-	tracer   trace.Tracer   // nil: nobody traces
-	tap      tap.Port       // of the node whose own client this is
-	local    protocol.Local // the node whose own client this is, or nil
+	caller call.Caller
+	cfg    Config
+	tracer trace.Tracer   // nil: nobody traces
+	local  protocol.Local // the node whose own client this is, or nil
 
-	softTimeout bool        // Config.Timeout was not set
-	pageBytes   stall.Batch // adapts the pages of scans to the link
+	timeout   usualTimeout // is soft if Config.Timeout was not set
+	pageBytes stall.Batch  // adapts the pages of scans to the link
 
 	dispatch  dispatcher
-	transport transport.Transport
 	pool      *transport.Pool
 	router    *route.Router
 	discovery *route.Discovery
@@ -179,7 +178,6 @@ type Client struct {
 	absent     absentReads
 	sampling   atomic.Int32              // staleness samples in progress
 	switchedAt atomic.Pointer[time.Time] // when a call last moved to the new groups of a migration; nil: never
-	reroutedAt atomic.Pointer[time.Time] // when forwarding last started or stopped; nil: never
 }
 
 // Open returns a client. It does not wait: the first call contacts the seeds. Until Close the client
@@ -211,16 +209,14 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		owner = admission.Node
 	}
 	c := &Client{
-		cfg:         cfg,
-		softTimeout: softTimeout,
-		admitter:    admitter{owner: owner, defaultBulkhead: defaultBulkhead},
-		tracer:      newTracer(cfg.TracerProvider),
-		tap:         tap.PortOf(ctx),
-		local:       protocol.LocalOf(ctx),
-		rescans:     make(chan struct{}, maxRescans),
-		router:      route.New(cfg.routing(owner)),
-		budget:      retrybudget.New(cfg.Resilience.Budget),
-		tasks:       background.New(tracing.Apart(context.WithoutCancel(ctx))),
+		cfg:     cfg,
+		timeout: usualTimeout{cfg.Timeout, softTimeout},
+		tracer:  newTracer(cfg.TracerProvider),
+		local:   protocol.LocalOf(ctx),
+		rescans: make(chan struct{}, maxRescans),
+		router:  route.New(cfg.routing(owner)),
+		budget:  retrybudget.New(cfg.Resilience.Budget),
+		tasks:   background.New(tracing.Apart(context.WithoutCancel(ctx))),
 	}
 	connections := transport.Config{Dial: cfg.Dial, Addr: c.router.Addr, TLS: secure, Token: cfg.Token, ErrClosed: errClientClosed}
 	connections.SoftWaits = func() bool { return c.router.Topology().Version.Allows(clusterversion.ProgressReports) }
@@ -230,8 +226,9 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	if cfg.Dial == nil {
 		d := &reach.Dialer{Life: c.tasks.Context(), Seeds: cfg.Seeds, Topology: c.router.Topology, TLS: secure, Token: cfg.Token}
 		d.Changed = func(on bool) {
-			c.reroutedAt.Store(new(time.Now()))
-			if notify(cfg.Observe.Forwarding, on); !on {
+			c.caller.Rerouted()
+			notify(cfg.Observe.Forwarding, on)
+			if !on {
 				c.pool.Reconnect()
 			} else if cfg.Observe.Forwarding == nil {
 				slog.Info("dialkv: "+reach.Notice, "seeds", cfg.Seeds)
@@ -244,13 +241,17 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	c.watches = newWatchManager(c)
 	c.absent = newAbsentReads(c.router)
 	c.session.Store(c.newOwnSession())
+	c.caller = call.Caller{
+		Settings: cfg.forCalls(owner, defaultBulkhead), Events: cfg.Observe.events(), Tracing: c.tracer != nil,
+		Client: callClient{c}, Router: c.router, Discovery: c.discovery, Budget: c.budget, Local: c.local, Tap: tap.PortOf(ctx),
+	}
 	switch {
 	case cfg.At != "":
-		c.dispatch, c.transport = pinned{c, cfg.At}, transport.Front{Pool: c.pool}
+		c.dispatch, c.caller.Transport = pinned{c}, transport.Front{Pool: c.pool}
 	case c.local != nil:
-		c.dispatch, c.transport = newDirect(c), transport.NewLocal(c.local, c.pool, c.tasks.Context().Done())
+		c.dispatch, c.caller.Transport = newDirect(c), transport.NewLocal(c.local, c.pool, c.tasks.Context().Done())
 	default:
-		c.dispatch, c.transport = newDirect(c), c.pool
+		c.dispatch, c.caller.Transport = newDirect(c), c.pool
 	}
 	if c.local == nil { // a node's own client can always ask that node
 		c.discovery.ScheduleRefresh()
@@ -324,8 +325,9 @@ func (c *Client) Keyspace(name string) *Keyspace {
 
 // Topology returns the nodes, keyspaces and leaders as a node knows them now.
 func (c *Client) Topology(ctx context.Context) (shard.Topology, error) {
-	ctx, cancel := c.bounded(ctx, 0)
-	defer cancel()
+	timed := c.timeout.limit(ctx, 0)
+	defer timed.End()
+	ctx = timed
 	if err := c.contact(ctx, ""); err != nil {
 		return shard.Topology{}, err
 	}
@@ -384,7 +386,7 @@ func (c *Client) contact(ctx context.Context, keyspace string) (reason error) {
 		}
 		wait = backoff(wait)
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= wait || c.pause(ctx, wait) != nil {
-			return timedOut(c.forCaller(ctx, reason))
+			return call.TimedOut(c.forCaller(ctx, reason))
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/client/internal/call"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
@@ -25,7 +25,7 @@ var (
 // If ctx was canceled or the client was closed, an error that invites another attempt is replaced by
 // Canceled, and by ClusterReplaced if that has ended the client. A write that may have been applied keeps
 // saying so, and has the other error as its cause. Other errors get their hint in the terms of Go, and after the
-// deadline they pass through timedOut.
+// deadline they pass through call.TimedOut.
 func (c *Client) forCaller(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -41,7 +41,7 @@ func (c *Client) forCaller(ctx context.Context, err error) error {
 		ending = &store.Error{Code: store.Canceled, Cause: causeOf(ctx)}
 	default:
 		if end, ok := ctx.Deadline(); ok && time.Until(end) <= 0 {
-			return timedOut(e)
+			return call.TimedOut(e)
 		}
 		return e
 	}
@@ -53,25 +53,6 @@ func (c *Client) forCaller(ctx context.Context, err error) error {
 	}
 	e.Cause = ending
 	return e
-}
-
-// timedOut makes an error match context.DeadlineExceeded if more time might have helped.
-func timedOut(err error) *store.Error {
-	e := storeerr.Copy(err)
-	e.TimedOut = e.TimedOut || e.Retryable()
-	return e
-}
-
-// noteTimeout applies timedOut to the error of a call that has used at least half of its time, and has too little
-// left for another attempt. A node gives up that shortly before the deadline. nil stays nil.
-func noteTimeout(ctx context.Context, began time.Time, roundTrip time.Duration, err error) error {
-	if err == nil {
-		return nil
-	}
-	if end, ok := ctx.Deadline(); ok && time.Until(end) <= min(time.Since(began), health.ShortestAttempt(roundTrip)) {
-		return timedOut(err)
-	}
-	return err
 }
 
 // endReplaced ends the client because its cluster was replaced, unless it has ended before. Unlike Close
@@ -108,7 +89,7 @@ func expired(ctx context.Context, waitedFor string) *store.Error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return &store.Error{Code: store.Canceled, Cause: causeOf(ctx)}
 	}
-	return timedOut(store.Expired(ctx, waitedFor))
+	return call.TimedOut(store.Expired(ctx, waitedFor))
 }
 
 // whileOpen returns a context that also ends when the client is closed. The caller must call cancel.

@@ -239,8 +239,9 @@ func (k *Keyspace) leaseShards(ctx context.Context, opts []Option) (keyspaceID u
 	if err != nil {
 		return 0, nil, err
 	}
-	ctx, cancel := k.c.bounded(ctx, o.timeout)
-	defer cancel()
+	timed := k.c.timeout.limit(ctx, o.timeout)
+	defer timed.End()
+	ctx = timed
 	err = k.routed(ctx, func(ks shard.Keyspace) (err error) {
 		keyspaceID = ks.ID
 		list, err = shards(ks, "", o.shard)

@@ -150,8 +150,8 @@ func (k *Keyspace) queue(ctx context.Context, kind, name string, opts []Option) 
 	if err != nil {
 		return nil, nil, queue{}, err
 	}
-	ctx, cancel := limited(ctx, o.timeout, 0)
-	return ctx, cancel, queue{k.forInternalUse(), prefix, o.session}, nil
+	timed := usualTimeout{}.limit(ctx, o.timeout)
+	return timed, timed.End, queue{k.forInternalUse(), prefix, o.session}, nil
 }
 
 // queuePrefix returns the prefix of a queue's keys. It always has a {tag}, so that all of them are in

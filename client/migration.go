@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/clusterversion"
@@ -43,7 +44,7 @@ func (k *Keyspace) resolve(ctx context.Context) (shard.Keyspace, error) {
 	id := protocol.KeyspaceIDOf(ctx, k.name)
 	ks, err := k.awaitID(ctx, id, k.c.cfg.At)
 	if err == nil && id != 0 && ks.MigratedFrom(id) {
-		return ks, migrated()
+		return ks, route.Migrated()
 	}
 	return ks, err
 }
@@ -91,13 +92,6 @@ func (k *Keyspace) findSuccessor(ctx context.Context, ks shard.Keyspace, err err
 	return err
 }
 
-func migrated() *store.Error {
-	return &store.Error{
-		Code: store.NoSuchKeyspace, Reason: store.KeyspaceMigrated,
-		Msg: "the groups or the mode of the keyspace have changed", Try: "the same call again in a few seconds",
-	}
-}
-
 // isOldGroup reports whether a call was not applied because a migration has replaced its group.
 func isOldGroup(err error) bool {
 	e := store.AsError(err)
@@ -132,12 +126,6 @@ func (c *Client) predatesMigration(token string, ks shard.Keyspace, n uint32) bo
 	return !s.tok.All().Entries.Select(func(g store.GroupID) bool { return ks.MigratedFrom(g.Keyspace) && !listed(t, g.Keyspace) }).Empty()
 }
 
-// wasMigrated reports whether the client knows that a migration has replaced the keyspace.
-func (c *Client) wasMigrated(ks shard.Keyspace) bool {
-	now, _ := c.router.Topology().Keyspace(ks.Name)
-	return now.MigratedFrom(ks.ID)
-}
-
 // backlogTime is how long after a switch the calls that the pause has held may fill a bulkhead.
 const backlogTime = 3 * time.Second
 
@@ -145,5 +133,5 @@ const backlogTime = 3 * time.Second
 func (c *Client) mayBePaused(ks shard.Keyspace) bool {
 	_, staged := c.router.Topology().Keyspace(backup.MigrationName(ks.Name))
 	switched := c.switchedAt.Load()
-	return staged || c.wasMigrated(ks) || ks.OriginID != 0 && switched != nil && time.Since(*switched) < backlogTime
+	return staged || c.router.WasMigrated(ks) || ks.OriginID != 0 && switched != nil && time.Since(*switched) < backlogTime
 }

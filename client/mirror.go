@@ -101,8 +101,8 @@ func (k *Keyspace) Mirror(ctx context.Context, cfg MirrorConfig) (*Mirror, error
 
 // loadAll scans the groups that the keyspace has now, and then replaces the whole copy.
 func (m *Mirror) loadAll(ctx context.Context, session *Session) error {
-	timed, cancel := m.k.c.bounded(ctx, 0)
-	defer cancel()
+	timed := m.k.c.timeout.limit(ctx, 0)
+	defer timed.End()
 	return m.k.routed(timed, func(ks shard.Keyspace) error {
 		if m.ks.ID != 0 && ks.Origin() != m.ks.Origin() {
 			return m.replaced()

@@ -208,8 +208,9 @@ func (m *Mirror) Changed() <-chan struct{} {
 // A write outside the prefix may take a second. So may one of a client with Config.At on ap.
 func (m *Mirror) Await(ctx context.Context, r Result) error {
 	group := r.Proof.Group
-	ctx, cancel := m.k.c.bounded(ctx, 0)
-	defer cancel()
+	timed := m.k.c.timeout.limit(ctx, 0)
+	defer timed.End()
+	ctx = timed
 	if own, err := m.isOwn(ctx, group.Keyspace); err != nil {
 		return asCall(m.k.explain(err), "mirror")
 	} else if !own {

@@ -1,17 +1,14 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"time"
 
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/dialkv/dialkv/client/internal/call"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
-	"github.com/dialkv/dialkv/internal/protocol"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -104,18 +101,6 @@ const (
 	RejectedByNode      RejectionCause = "node"      // a node has responded with the error
 )
 
-// reportRejection tells the observer about a call that has ended with err, if that is a rejection. by is "" unless
-// a gate or a bulkhead of this client has stopped the call.
-func (c *Client) reportRejection(op, keyspace string, by RejectionCause, err error) {
-	switch code := store.AsError(err).Code; {
-	case code == store.CircuitOpen && c.cfg.At == "":
-		by = RejectedByCircuit
-	case code != store.Overloaded && code != store.CircuitOpen:
-		return
-	}
-	notify(c.cfg.Observe.Rejection, RejectionEvent{op, keyspace, cmp.Or(by, RejectedByNode)})
-}
-
 // FallbackEvent describes a degraded response.
 type FallbackEvent struct {
 	Keyspace string
@@ -140,8 +125,34 @@ func notify[E any](f func(E), e E) {
 	}
 }
 
+// events returns the callbacks by which calls report to the observer.
+func (o Observer) events() call.Events {
+	e := call.Events{Full: o.Rejected}
+	if o.Call != nil {
+		e.Call = func(op *call.Operation, took time.Duration, err error) {
+			o.Call(CallEvent{op.Name, op.Keyspace.Name, op.Level, took, err})
+		}
+	}
+	if o.Attempt != nil {
+		e.Attempt = func(op *call.Operation, node string, took time.Duration, err error) {
+			o.Attempt(AttemptEvent{op.Name, op.Keyspace.Name, node, failureOf(op, err), took})
+		}
+	}
+	if o.Retry != nil {
+		e.Retry = func(op *call.Operation, wait time.Duration, refused bool) {
+			o.Retry(RetryEvent{op.Name, op.Keyspace.Name, wait, refused})
+		}
+	}
+	if o.Rejection != nil {
+		e.Rejected = func(op *call.Operation, by call.Limit) {
+			o.Rejection(RejectionEvent{op.Name, op.Keyspace.Name, RejectionCause(by)})
+		}
+	}
+	return e
+}
+
 // failureOf returns the kind of failure of an attempt that ended with err.
-func (k *call) failureOf(err error) FailureKind {
+func failureOf(op *call.Operation, err error) FailureKind {
 	e := store.AsError(err)
 	switch {
 	case e == nil:
@@ -150,17 +161,13 @@ func (k *call) failureOf(err error) FailureKind {
 		return Overload
 	case e.Code == store.NotLeader:
 		return NotLeader
-	case k.repeatable != anywhere && e.MaybeApplied():
+	case op.Changes() && e.MaybeApplied():
 		return Unclear
 	case e.Retryable():
 		return Transient
 	}
 	return Definite
 }
-
-// Each call of an application has a span, and each attempt a child span, whose context is sent to
-// the node. What happens between attempts is an event of the call's span. Without a TracerProvider
-// there are no spans, and one of the application in ctx is not used.
 
 func newTracer(p trace.TracerProvider) trace.Tracer {
 	if p == nil {
@@ -189,17 +196,9 @@ func opOf(q store.Query) string {
 	return "get"
 }
 
-// traceContext returns the trace context of a request.
-func (c *Client) traceContext(ctx context.Context) *kvpb.Trace {
-	if c.tracer == nil {
-		return nil
-	}
-	return protocol.ToTrace(ctx)
-}
-
 // withTraceContext adds the trace context of ctx to the metadata of a stream with the context life.
 func (c *Client) withTraceContext(life, ctx context.Context) context.Context {
-	at := c.traceContext(ctx)
+	at := c.caller.Tracing.Context(ctx)
 	if at == nil {
 		return life
 	}
@@ -210,50 +209,9 @@ func (c *Client) withTraceContext(life, ctx context.Context) context.Context {
 	return life
 }
 
-// span returns the span of the call, or nil.
-func (c *Client) span(ctx context.Context) trace.Span {
-	if c.tracer == nil {
-		return nil
-	}
-	return tracing.Of(ctx)
-}
-
-// childSpan starts a child span of the call. It is nil if the call has none.
-func (c *Client) childSpan(ctx context.Context, name string) (context.Context, trace.Span) {
-	if c.tracer == nil {
-		return ctx, nil
-	}
-	return tracing.Below(ctx, name, trace.SpanKindClient)
-}
-
-// traceAttempt starts the span of an attempt.
-func (k *call) traceAttempt(ctx context.Context) (context.Context, trace.Span) {
-	ctx, s := k.c.childSpan(ctx, "kv.attempt")
-	if s == nil {
-		return ctx, nil
-	}
-	s.SetAttributes(
-		tracing.Op.String(k.op), tracing.Attempt.Int(k.attempts), tracing.Group.String(k.group.String()),
-		tracing.Node.String(k.Node), tracing.Address.String(k.c.router.Addr(k.Node)),
-	)
-	return ctx, s
-}
-
-// note adds an event to the span of the call.
-func (c *Client) note(ctx context.Context, what string, about attribute.KeyValue) {
-	if s := c.span(ctx); s != nil {
-		s.AddEvent(what, trace.WithAttributes(about))
-	}
-}
-
-// waitOf returns the attribute of a wait before an attempt.
-func waitOf(d time.Duration) attribute.KeyValue {
-	return tracing.Wait.Float64(float64(d) / float64(time.Millisecond))
-}
-
 // noteLevel adds the level of a read to the span of the call.
 func (c *Client) noteLevel(ctx context.Context, level store.Level) {
-	if s := c.span(ctx); s != nil {
+	if s := c.caller.Tracing.Span(ctx); s != nil {
 		s.SetAttributes(tracing.Level.String(level.String()))
 	}
 }

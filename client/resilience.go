@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"github.com/dialkv/dialkv/client/internal/call"
 )
 
 // Resilience configures how a client handles failures. A zero field has its default.
@@ -129,7 +131,7 @@ const (
 )
 
 const (
-	leastBackoff = 10 * time.Millisecond
+	leastBackoff = call.LeastBackoff
 	mostBackoff  = time.Second
 )
 

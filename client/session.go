@@ -277,9 +277,9 @@ func (c *Client) AdmitSession(ctx context.Context, tok string) (*Session, error)
 		return nil, err
 	}
 	if c.router.Cluster() == "" && tok != "" {
-		ctx, cancel := c.bounded(ctx, 0)
-		defer cancel()
-		_ = c.discovery.Fetch(ctx, "") // on failure the token is accepted
+		timed := c.timeout.limit(ctx, 0)
+		defer timed.End()
+		_ = c.discovery.Fetch(timed, "") // on failure the token is accepted
 	}
 	if known := c.router.Topology(); known.Cluster != "" {
 		// The cluster may be at a later epoch than this client knows.

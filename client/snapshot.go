@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/dialkv/dialkv/client/internal/call"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/backup/filekind"
@@ -48,7 +49,7 @@ func (k *Keyspace) Save(ctx context.Context, out io.Writer, opts ...Option) erro
 	if err != nil {
 		return err
 	}
-	timed := withTimeout(ctx, o.timeout, snapshotTimeout, true)
+	timed := usualTimeout{length: snapshotTimeout, soft: true}.limit(ctx, o.timeout)
 	defer timed.End()
 	ctx = timed
 	ks, _, err := k.savable(ctx)
@@ -113,7 +114,7 @@ func (k *Keyspace) Restore(ctx context.Context, in io.ReadSeeker, opts ...Option
 	if err != nil {
 		return Restored{}, err
 	}
-	timed := withTimeout(ctx, o.timeout, snapshotTimeout, true)
+	timed := usualTimeout{length: snapshotTimeout, soft: true}.limit(ctx, o.timeout)
 	defer timed.End()
 	ctx = timed
 	k.recorder.Untrack(k.name, "", "Restore")
@@ -175,7 +176,7 @@ func forTransfer(ctx context.Context, cc *transport.Conn) (context.Context, cont
 func (c *Client) saveGroup(ctx context.Context, ks shard.Keyspace, n uint32, out io.Writer) error {
 	id := store.GroupID{Keyspace: ks.ID, Shard: n}
 	s, whole := &saving{out: out}, ctx
-	k := &call{operation: operation{c: c, op: "save", keyspace: ks, group: id, repeatable: nowhere}}
+	k := c.newCall(call.Transfer, "save", ks, id)
 	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
 		ctx, cancel := forTransfer(ctx, cc)
 		defer cancel()
@@ -184,13 +185,13 @@ func (c *Client) saveGroup(ctx context.Context, ks shard.Keyspace, n uint32, out
 			return transport.Unsent, cc.Unreachable(err)
 		}
 		err = s.receive(stream)
-		k.retryUntil, _ = whole.Deadline() // each chunk has renewed it
+		k.Renewed(whole) // each chunk has renewed it
 		if err != nil && !s.discard(err) {
 			return transport.Unanswered, err
 		}
 		return transport.Answered, err
 	}
-	err := k.run(ctx)
+	err := k.Run(ctx)
 	if s.err != nil {
 		return c.forCaller(ctx, s.err)
 	}
@@ -255,7 +256,7 @@ func (s *saving) discard(why error) bool {
 func (c *Client) restoreGroup(ctx context.Context, ks shard.Keyspace, n uint32, p *restoring) (RestoredGroup, error) {
 	p.id = store.GroupID{Keyspace: ks.ID, Shard: n}
 	var done *kvpb.RestoreSnapshotResponse
-	k := &call{operation: operation{c: c, op: "restore", keyspace: ks, group: p.id, prefersLeader: true, repeatable: nowhere}}
+	k := c.newCall(call.Transfer.AtLeader(), "restore", ks, p.id)
 	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
 		ctx, cancel := forTransfer(ctx, cc)
 		defer cancel()
@@ -264,9 +265,9 @@ func (c *Client) restoreGroup(ctx context.Context, ks shard.Keyspace, n uint32, 
 			return transport.Unsent, cc.Unreachable(err)
 		}
 		done, err = p.send(stream)
-		return reachOf(err), err
+		return call.ReachOf(err), err
 	}
-	err := k.run(ctx)
+	err := k.Run(ctx)
 	if p.err != nil {
 		err = p.err
 	}

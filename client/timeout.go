@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/dialkv/dialkv/client/internal/call"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 )
@@ -11,20 +12,20 @@ import (
 // A deadline or timeout that the application has set always holds. The default timeout is a soft deadline: the
 // transport extends it while the data of the call is moving, and a slow step that has succeeded renews it.
 
-// limited returns a context with the deadline of a call: its own timeout, or the usual one if the
-// context has no deadline. Zero is none.
-func limited(ctx context.Context, timeout, usual time.Duration) (context.Context, context.CancelFunc) {
-	timed := withTimeout(ctx, timeout, usual, false)
-	return timed, timed.End
+// usualTimeout applies to a call that has neither a timeout nor a deadline of its own. The zero value is no limit.
+type usualTimeout struct {
+	length time.Duration
+	soft   bool
 }
 
-// withTimeout returns the same deadline as limited, without a timer until Done is called. soft applies to the usual
-// timeout. The caller must free the context, and must not use it afterwards.
-func withTimeout(ctx context.Context, timeout, usual time.Duration, soft bool) *deadline.Context {
+// limit returns a context with the deadline of a call whose own timeout is given, or 0. The context has no timer until
+// Done is called. The caller must end it, or free it if nothing uses it afterwards.
+func (u usualTimeout) limit(ctx context.Context, timeout time.Duration) *deadline.Context {
+	soft := u.soft
 	if timeout != 0 {
 		soft = protocol.HasSoftTimeouts(ctx)
 	} else if _, ok := ctx.Deadline(); !ok {
-		timeout = usual
+		timeout = u.length
 	}
 	switch {
 	case timeout == 0:
@@ -35,17 +36,7 @@ func withTimeout(ctx context.Context, timeout, usual time.Duration, soft bool) *
 	return deadline.With(ctx, time.Now().Add(timeout))
 }
 
-// timed is withTimeout with the client's usual timeout.
-func (c *Client) timed(ctx context.Context, timeout time.Duration) *deadline.Context {
-	return withTimeout(ctx, timeout, c.cfg.Timeout, c.softTimeout)
-}
-
-func (c *Client) bounded(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
-	timed := c.timed(ctx, timeout)
-	return timed, timed.End
-}
-
 // halfOfCall returns half of the timeout of a call, or of the time that ctx has left if that is less.
 func (c *Client) halfOfCall(ctx context.Context) time.Duration {
-	return halfOfTimeLeft(ctx, c.cfg.Timeout/2)
+	return call.HalfOfTimeLeft(ctx, c.cfg.Timeout/2)
 }

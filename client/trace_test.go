@@ -2,7 +2,6 @@ package client
 
 import (
 	"testing"
-	"time"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/store"
@@ -16,15 +15,14 @@ func TestUntracedCallAllocatesNothingMore(t *testing.T) {
 	}
 	defer c.Close()
 	ks, op := c.Keyspace("orders"), "get"
-	k := &call{operation: operation{c: c, op: op}}
+	traces := c.caller.Tracing
 	if n := testing.AllocsPerRun(100, func() {
 		ctx, call := ks.begin(t.Context(), op)
 		c.noteLevel(ctx, store.Strong)
-		inner, attempt := k.traceAttempt(ctx)
-		k.c.note(ctx, "circuit open", tracing.Node.String("n1"))
-		k.c.note(ctx, "wait", waitOf(time.Second))
-		c.note(ctx, "hedge", tracing.Kind.String(op))
-		if c.traceContext(inner) != nil {
+		inner, attempt := traces.Attempt(ctx)
+		traces.Note(ctx, "circuit open", tracing.Node.String("n1"))
+		traces.Note(ctx, "hedge", tracing.Kind.String(op))
+		if traces.Context(inner) != nil {
 			t.Error("the request says that it is traced")
 		}
 		tracing.End(attempt, nil)

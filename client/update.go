@@ -43,8 +43,9 @@ func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]
 	if err != nil {
 		return Result{}, asCall(err, "update")
 	}
-	ctx, cancel := limited(ctx, o.timeout, 0)
-	defer cancel()
+	timed := usualTimeout{}.limit(ctx, o.timeout)
+	defer timed.End()
+	ctx = timed
 	if _, err := k.updateMode(ctx); err != nil {
 		return Result{}, asCall(k.explain(err), "update")
 	}

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/client/internal/call"
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/clusterversion"
@@ -83,8 +84,9 @@ func (c *Client) Shorten(ctx context.Context, s *Session) error {
 	if _, tooLarge := s.encode(); tooLarge == nil {
 		return nil
 	}
-	ctx, cancel := c.bounded(ctx, 0)
-	defer cancel()
+	timed := c.timeout.limit(ctx, 0)
+	defer timed.End()
+	ctx = timed
 	_, err := c.wholeToken(ctx, s)
 	return err
 }
@@ -142,7 +144,8 @@ func (c *Client) compact(ctx context.Context, s *Session, keep uint64) error {
 		}
 		s.mu.Lock()
 		s.compaction.dropped = drop.Entries
-		if s.tok.Replace(drop, add); mutant.ForgetGiveUp {
+		s.tok.Replace(drop, add)
+		if mutant.ForgetGiveUp {
 			s.tok.ForgetGivenUp(tok.GivenUp())
 		}
 		s.mu.Unlock()
@@ -152,7 +155,8 @@ func (c *Client) compact(ctx context.Context, s *Session, keep uint64) error {
 
 // backgroundContext returns the context of a call that no caller waits for.
 func (c *Client) backgroundContext() (context.Context, context.CancelFunc) {
-	return c.bounded(c.tasks.Context(), 0)
+	timed := c.timeout.limit(c.tasks.Context(), 0)
+	return timed, timed.End
 }
 
 // Missing describes a group whose reachable replicas lack writes that a session has seen.
@@ -180,8 +184,9 @@ func (c *Client) GiveUp(ctx context.Context, s *Session) ([]Missing, error) {
 	if s == nil {
 		return nil, invalid("the session is nil", "client.NewSession")
 	}
-	ctx, cancel := c.bounded(ctx, 0)
-	defer cancel()
+	timed := c.timeout.limit(ctx, 0)
+	defer timed.End()
+	ctx = timed
 	refusal := s.refusal.Load()
 	refuser := ""
 	if refusal != nil {
@@ -247,9 +252,9 @@ func (c *Client) askAboutSession(ctx context.Context, op, method string, tok *to
 		return &store.Error{Code: store.Unsupported, Op: op, Msg: "the cluster has no catalog"}
 	}
 	request := &kvpb.SessionRequest{Cluster: tok.Cluster, Epoch: tok.Epoch, Entries: entries.Encode(), User: protocol.UserOf(ctx), RenewsReceipts: true}
-	k := &call{operation: operation{c: c, op: op, keyspace: catalog, group: store.CatalogGroup}}
-	k.keyspace.Mode = store.AP // a node without a majority serves it, too
-	k.pick = func(route []string) []string {
+	k := c.newCall(call.Inquiry, op, catalog, store.CatalogGroup)
+	k.Keyspace.Mode = store.AP // a node without a majority serves it, too
+	k.Pick = func(route []string) []string {
 		if c.cfg.At != "" {
 			return []string{c.cfg.At}
 		}
@@ -270,7 +275,7 @@ func (c *Client) askAboutSession(ctx context.Context, op, method string, tok *to
 		}
 		return came, err
 	}
-	err := k.run(ctx)
+	err := k.Run(ctx)
 	if err == nil {
 		return nil
 	}

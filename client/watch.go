@@ -90,8 +90,9 @@ func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option
 // follows belongs to no call.
 func (w *Watch) establish(q store.WatchQuery, o options) (err error) {
 	k := w.k
-	ctx, cancel := k.c.bounded(w.life, o.timeout)
-	defer cancel()
+	timed := k.c.timeout.limit(w.life, o.timeout)
+	defer timed.End()
+	ctx = timed
 	ctx, traced := k.begin(ctx, "watch")
 	defer func() { tracing.End(traced, err) }()
 	return k.explain(protocol.AsOldPosition(k.routed(ctx, func(ks shard.Keyspace) error {

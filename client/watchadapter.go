@@ -45,11 +45,11 @@ func (w watchClient) Pause(ctx context.Context, d time.Duration) error { return 
 func (w watchClient) JoinTimeout(ctx context.Context) time.Duration { return w.c.halfOfCall(ctx) }
 
 func (w watchClient) TraceJoin(ctx context.Context, group store.GroupID) (trace.Span, *kvpb.Trace) {
-	ctx, span := w.c.childSpan(ctx, "kv.attempt")
+	ctx, span := w.c.caller.Tracing.Attempt(ctx)
 	if span != nil {
 		span.SetAttributes(tracing.Op.String("watch"), tracing.Group.String(group.String()))
 	}
-	return span, w.c.traceContext(ctx)
+	return span, w.c.caller.Tracing.Context(ctx)
 }
 
 func (w watchClient) NewSession() watch.Session { return watchSession{w.c.NewSession()} }

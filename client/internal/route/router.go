@@ -89,6 +89,20 @@ func (r *Router) Current(k shard.Keyspace) shard.Keyspace {
 	return k
 }
 
+// WasMigrated reports whether the client knows that a migration has replaced the keyspace.
+func (r *Router) WasMigrated(ks shard.Keyspace) bool {
+	now, _ := r.Topology().Keyspace(ks.Name)
+	return now.MigratedFrom(ks.ID)
+}
+
+// Migrated returns the error of a call on such a keyspace.
+func Migrated() *store.Error {
+	return &store.Error{
+		Code: store.NoSuchKeyspace, Reason: store.KeyspaceMigrated,
+		Msg: "the groups or the mode of the keyspace have changed", Try: "the same call again in a few seconds",
+	}
+}
+
 // lastFetch returns the topology and when it was fetched, the zero time if never.
 func (r *Router) lastFetch() (shard.Topology, time.Time) {
 	r.mu.Lock()

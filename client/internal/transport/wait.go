@@ -41,6 +41,9 @@ type Policy interface {
 	Extend(now time.Time) bool
 }
 
+// Began returns when the request was about to be sent.
+func (w *Wait) Began() time.Time { return w.began }
+
 // InTransit reports whether the exchange is late because data is moving: on its connection, or between the nodes.
 func (w *Wait) InTransit() bool {
 	if w.bulk {

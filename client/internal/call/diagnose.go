@@ -1,56 +1,15 @@
-package client
+package call
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
-	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
-
-// describe notes in a non-nil error which call the application has made. A call that consists of others
-// replaces their description.
-func (k *Keyspace) describe(err *error, call store.Call) {
-	if *err == nil || k.name == store.CatalogName {
-		return
-	}
-	e := storeerr.Copy(*err)
-	if call.At = k.c.cfg.At; k.c.local != nil {
-		call.At = k.c.local.Node()
-	}
-	e.Keyspace, e.Call = cmp.Or(e.Keyspace, k.name), call
-	if call.Write {
-		e.Try = hint.ForWrite(e.Try)
-	}
-	*err = e
-}
-
-// describeRead is describe for a query.
-func (k *Keyspace) describeRead(err *error, q *store.Query) {
-	if *err == nil {
-		return
-	}
-	call := store.Call{Name: opOf(*q), Key: q.Key}
-	if q.Scan() {
-		call.Key = keyOrPrefix("", q.Prefix)
-	}
-	if q.Level != store.LevelDefault {
-		call.Name = q.Level.String() + " " + call.Name
-	}
-	k.describe(err, call)
-}
-
-func keyOrPrefix(key, prefix string) string {
-	if prefix != "" {
-		return prefix + "*"
-	}
-	return key
-}
 
 // unserved reports whether an error says only that a node did not serve the call.
 func unserved(e *store.Error) bool {
@@ -58,7 +17,7 @@ func unserved(e *store.Error) bool {
 }
 
 // noteReported keeps the reason in a node's response. The first one that leaves the outcome open is kept to the end.
-func (k *call) noteReported(e *store.Error) {
+func (k *Call) noteReported(e *store.Error) {
 	if k.Reach == transport.Answered && unserved(e) && (k.reported == nil || !k.reported.MaybeApplied()) {
 		k.reported = e
 	}
@@ -66,13 +25,14 @@ func (k *call) noteReported(e *store.Error) {
 
 // diagnose explains a failed call by all its attempts. The last one often says only that some node does not lead, or
 // that the time was up, so its message becomes a cause.
-func (k *call) diagnose(err error) error {
+func (k *Call) diagnose(err error) error {
 	last := store.AsError(err)
 	if last == nil || !unserved(last) {
 		return err
 	}
 	e := *last
-	if e.Msg, e.Try = k.reason(&e); e.MaybeApplied() { // such a write must not simply be repeated
+	e.Msg, e.Try = k.reason(&e)
+	if e.MaybeApplied() { // such a write must not simply be repeated
 		e.Try = last.Try
 	}
 	if e.Msg != last.Msg && last.Cause != nil {
@@ -83,29 +43,29 @@ func (k *call) diagnose(err error) error {
 
 // reason returns the most useful fact that the client knows about a failed call, and the hint for that fact, if any.
 // It may change the Node of the error to the one that the fact is about.
-func (k *call) reason(last *store.Error) (why, try string) {
-	router, members, leader := k.c.router, k.keyspace.Members(k.group.Shard), k.route.namedLeader
+func (k *Call) reason(last *store.Error) (why, try string) {
+	router, members, leader := k.Caller.Router, k.members(), k.route.namedLeader
 	responds := func(node string) bool {
-		return k.c.isLocal(node) || router.Addr(node) == "" || router.Rank(node) != health.Silent || k.c.discovery.IsTaken(node)
+		return k.Caller.isLocal(node) || router.Addr(node) == "" || router.Rank(node) != health.Silent || k.Caller.Discovery.IsTaken(node)
 	}
 	silent := slices.DeleteFunc(slices.Sorted(slices.Values(members)), responds)
 	who, evidence := "the client", format.List(silent)+" do not respond"
-	if k.c.local != nil {
-		who = k.c.local.Node()
+	if k.Caller.Local != nil {
+		who = k.Caller.Local.Node()
 	}
 	if len(silent) == 1 {
 		evidence = silent[0] + " does not respond"
 	}
-	needsMajority := k.need().Class&health.Majority != 0 || k.op == "watch" && k.keyspace.Mode == store.CP
+	needsMajority := k.need().Class&health.Majority != 0 || (k.Name == "watch" && k.Keyspace.Mode == store.CP)
 	lacksMajority := needsMajority && 2*len(silent) >= len(members) && len(members) > 1
 	switch r := k.reported; {
 	case len(members) == 0:
-	case r == nil && !responds(leader) && k.c.cfg.Dial == nil: // the address may be wrong for this client
+	case r == nil && !responds(leader) && !k.Caller.OwnDial: // the address may be wrong for this client
 		last.Node = leader
 		return "the leader " + leader + " cannot be reached at " + router.Addr(leader), hint.NodeUnreachable.For(hint.Go)
 	case r == nil && len(silent) == len(members) && len(members) > 1:
 		return who + " cannot reach any replica (" + evidence + ")", "kvctl cluster status, then start the nodes or repair the network"
-	case lacksMajority && k.c.local == nil: // a client is no replica, so it has no side
+	case lacksMajority && k.Caller.Local == nil: // a client is no replica, so it has no side
 		return fmt.Sprintf("%s, and the call needs %d of the %d replicas", evidence, len(members)/2+1, len(members)), k.majorityHint()
 	case lacksMajority:
 		return who + " cannot reach a majority (" + evidence + ")", k.majorityHint()
@@ -113,20 +73,20 @@ func (k *call) reason(last *store.Error) (why, try string) {
 		return r.Why(), r.Try
 	case !responds(leader):
 		return who + " cannot reach the leader " + leader, last.Try
-	case k.Reach == transport.Unanswered && (k.Wait.Err != nil || k.op == "watch"):
+	case k.Reach == transport.Unanswered && (k.Wait.Err != nil || k.Name == "watch"):
 		return k.Node + " did not respond in time", last.Try
 	}
 	return last.Msg, last.Try
 }
 
 // majorityHint returns what a call without a majority can do instead.
-func (op *operation) majorityHint() string {
+func (op *Operation) majorityHint() string {
 	switch {
-	case op.c.local == nil: // it has tried all nodes
+	case op.Caller.Local == nil: // it has tried all nodes
 		return "again when kvctl cluster status shows a majority of the nodes"
-	case op.level != store.LevelDefault && op.keyspace.Mode == store.AP:
+	case op.Level != store.LevelDefault && op.Keyspace.Mode == store.AP:
 		return hint.NoReadQuorum.For(hint.Go)
-	case op.level != store.LevelDefault:
+	case op.Level != store.LevelDefault:
 		return hint.NoLeaderQuorum.For(hint.Go)
 	}
 	return hint.NoLeaderReached.For(hint.Go)

@@ -1,4 +1,4 @@
-package client
+package call
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
@@ -15,8 +16,8 @@ import (
 
 var errNoMembers = &store.Error{Code: store.Unavailable, Msg: "no node is known to hold the group"}
 
-// routing is where the next attempts go.
-type routing struct {
+// itinerary is where the next attempts go.
+type itinerary struct {
 	nodes         []string  // that may serve the call, in the order in which they are tried
 	tried         int       // so many of them were tried
 	rounds        int       // how often the route was made
@@ -30,8 +31,11 @@ type routing struct {
 	allFull       bool      // the bulkheads of all nodes were full, so the call waits at the best one
 }
 
+// untried returns the nodes that the call has not tried in this round.
+func (r *itinerary) untried() []string { return r.nodes[r.tried:] }
+
 // goTo makes a node the next to be tried.
-func (r *routing) goTo(node string) {
+func (r *itinerary) goTo(node string) {
 	if i := slices.Index(r.nodes, node); i >= 0 {
 		r.nodes = slices.Delete(r.nodes, i, i+1)
 		if i < r.tried {
@@ -43,15 +47,15 @@ func (r *routing) goTo(node string) {
 
 // choose sets the node of the next attempt: the best one of the route whose circuit admits it. If
 // there is none, it returns false and the reason.
-func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
+func (k *Call) choose(ctx context.Context) (_ failure, ok bool) {
 	r := &k.route
 	// A call that needs no leader first tries all members, and does so again if one of them has a replica.
-	if r.leaderUnknown && (k.prefersLeader || r.tried == len(r.nodes) && !r.received) {
+	if r.leaderUnknown && (k.Kind.prefersLeader() || (r.tried == len(r.nodes) && !r.received)) {
 		if wait := k.seek(ctx); wait > 0 {
 			return failure{stage: awaitingTurn, wait: wait}, false
 		}
 	}
-	if k.progress.onlySameNode(&k.operation) {
+	if k.progress.onlySameNode(&k.Operation) {
 		r.nodes, r.tried = append(r.nodes[:0], k.Node), 0
 	} else if r.tried == len(r.nodes) {
 		if err := k.plan(ctx); err != nil {
@@ -66,11 +70,12 @@ func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
 		}
 		node := r.nodes[r.tried]
 		r.tried++
-		if k.permit, k.bulkhead, ok = k.c.router.Admit(node, k.compartment()); ok {
+		k.permit, k.bulkhead, ok = k.Caller.Router.Admit(node, k.compartment())
+		if ok {
 			k.Node = node
 			return failure{}, true
 		}
-		k.c.note(ctx, "circuit open", tracing.Node.String(node))
+		k.Caller.Tracing.Note(ctx, "circuit open", tracing.Node.String(node))
 	}
 	if k.attempts == 0 { // otherwise the error of an earlier attempt is more useful to the caller
 		k.progress.last = &store.Error{
@@ -83,35 +88,37 @@ func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
 
 // plan makes the route, or returns why there is none. Once every member was tried, it first fetches the
 // topology again.
-func (k *call) plan(ctx context.Context) *store.Error {
+func (k *Call) plan(ctx context.Context) *store.Error {
 	k.route.rounds++
 	again := k.route.rounds > 1
 	if again {
 		// If the only replica of a group refuses a call, the group may have just moved.
-		moved := k.Reach == transport.Answered && k.progress.last.Code == store.Unavailable && len(k.keyspace.Members(k.group.Shard)) == 1
-		k.keyspace = k.c.discovery.Renew(ctx, k.keyspace, moved)
+		moved := k.Reach == transport.Answered && k.progress.last.Code == store.Unavailable && len(k.members()) == 1
+		k.Keyspace = k.Caller.Discovery.Renew(ctx, k.Keyspace, moved)
 	}
-	if (again || k.repeatable != anywhere) && k.c.wasMigrated(k.keyspace) { // a write may have waited for its number
-		return migrated()
+	if (again || k.Changes()) && k.Caller.Router.WasMigrated(k.Keyspace) { // a write may have waited for its number
+		return route.Migrated()
 	}
-	members := k.keyspace.Members(k.group.Shard)
+	members := k.members()
 	switch {
-	case k.prefersLeader:
-		k.route.first, k.route.searching = k.c.router.FirstForLeader(k.group, members)
-	case k.hosts != nil:
-		k.route.first = k.hosts.Host(k.group)
+	case k.Kind.prefersLeader():
+		k.route.first, k.route.searching = k.Caller.Router.FirstForLeader(k.Group, members)
+	case k.Hosts != nil:
+		k.route.first = k.Hosts.Host(k.Group)
 	}
-	k.c.discovery.SurveyIfDue()
-	route, due, skipped := k.c.router.Order(k.route.space[:0], k.trustingNeed(), members, k.route.first)
+	k.Caller.Discovery.SurveyIfDue()
+	nodes, due, skipped := k.Caller.Router.Order(k.route.space[:0], k.trustingNeed(), members, k.route.first)
 	if skipped != nil && !again { // a call counts once
 		skipped.NoteSkipped()
 	}
-	k.c.discovery.Ping(due...)
-	if k.pick != nil {
-		route = k.pick(route)
+	k.Caller.Discovery.Ping(due...)
+	if k.Pick != nil {
+		nodes = k.Pick(nodes)
 	}
-	k.route.nodes, k.route.tried, k.route.received = route, 0, false
-	if len(route) == 0 {
+	k.route.nodes = nodes
+	k.route.tried = 0
+	k.route.received = false
+	if len(nodes) == 0 {
 		return errNoMembers
 	}
 	return nil
@@ -120,17 +127,17 @@ func (k *call) plan(ctx context.Context) *store.Error {
 // seek makes the leader the next node, or the node to ask for it. If it is not the call's turn to look for the
 // leader, seek returns how long to wait. Without turns, all calls would ask all members again and again while
 // there is no leader.
-func (k *call) seek(ctx context.Context) time.Duration {
-	k.keyspace = k.c.router.Current(k.keyspace) // the leader may have joined the group since the call began
-	node, wait := k.c.router.LeaderCandidate(k.group, k.keyspace.Members(k.group.Shard))
+func (k *Call) seek(ctx context.Context) time.Duration {
+	k.Keyspace = k.Caller.Router.Current(k.Keyspace) // the leader may have joined the group since the call began
+	node, wait := k.Caller.Router.LeaderCandidate(k.Group, k.members())
 	if wait > 0 {
-		k.c.discovery.PingExpired(k.keyspace.Members(k.group.Shard), k.need()) // their responses name the leader
-		k.c.note(ctx, "wait for a leader to be known", waitOf(wait))
+		k.Caller.Discovery.PingExpired(k.members(), k.need()) // their responses name the leader
+		k.noteWait(ctx, "wait for a leader to be known", wait)
 	}
 	if r := &k.route; node != "" {
 		// A node that was tried before this turn may lead now. A node that was named in this turn does
 		// not begin another one: two nodes that name each other would be asked without a pause.
-		if k.c.router.Leader(k.group) != node {
+		if k.Caller.Router.Leader(k.Group) != node {
 			r.nodes, r.tried = r.nodes[r.tried:], 0
 		}
 		r.goTo(node)
@@ -140,31 +147,31 @@ func (k *call) seek(ctx context.Context) time.Duration {
 
 // learn corrects the route and what the client knows of the cluster after a failed exchange, whether or not
 // another attempt follows. It returns the description of the failure.
-func (k *call) learn(ctx context.Context) failure {
+func (k *Call) learn(ctx context.Context) failure {
 	r, err := &k.route, k.progress.last
 	f := failure{reach: k.Reach, slowLeader: k.slowLeader()}
 	r.received = r.received || wasReceived(k.Reach, err)
-	if k.bindsToNode() && r.failedAt.IsZero() {
+	if k.Kind.bindsToNode() && r.failedAt.IsZero() {
 		r.failedAt = time.Now()
 	}
 	switch {
-	case k.progress.failsFast(&k.operation):
-		rest := slices.DeleteFunc(r.nodes[r.tried:], func(node string) bool { return k.c.router.Rank(node) == health.Silent })
+	case k.progress.failsFast(&k.Operation):
+		rest := slices.DeleteFunc(r.nodes[r.tried:], func(node string) bool { return k.Caller.Router.Rank(node) == health.Silent })
 		r.nodes = r.nodes[:r.tried+len(rest)]
 	case f.slowLeader: // it still leads
 	case k.leftLeader():
-		k.c.discovery.PingExpired([]string{k.Node}, health.Need{Since: k.began})
+		k.Caller.Discovery.PingExpired([]string{k.Node}, health.Need{Since: k.began})
 	case k.Reach != transport.Answered:
 		k.forgetLeader()
 	case err.Code == store.NotLeader:
-		k.c.discovery.RenewSoon(ctx)
+		k.Caller.Discovery.RenewSoon(ctx)
 		r.namedLeader = cmp.Or(err.Leader, r.namedLeader)
 		f.redirected = k.redirect(err.Leader)
-		f.leaderKnown = k.c.router.Leader(k.group) != ""
+		f.leaderKnown = k.Caller.Router.Leader(k.Group) != ""
 	case err.Code == store.Unavailable && err.Reason != keycopy.Paused:
-		k.c.discovery.RenewSoon(ctx)
-		if k.prefersLeader { // a leader keeps its rank, so only a successor can tell that it is more than busy
-			k.c.discovery.PingExpired(r.nodes[r.tried:], k.need())
+		k.Caller.Discovery.RenewSoon(ctx)
+		if k.Kind.prefersLeader() { // a leader keeps its rank, so only a successor can tell that it is more than busy
+			k.Caller.Discovery.PingExpired(r.nodes[r.tried:], k.need())
 		}
 	}
 	return f
@@ -172,21 +179,21 @@ func (k *call) learn(ctx context.Context) failure {
 
 // redirect makes the named leader the next to be tried. It returns false if the leader was tried
 // already: then the node that named it knows no more than this client.
-func (k *call) redirect(leader string) bool {
+func (k *Call) redirect(leader string) bool {
 	// The leader may be a new member, which the topology does not list in the group yet.
-	if slices.Contains(k.route.nodes[:k.route.tried], leader) || k.c.router.Addr(leader) == "" {
+	if slices.Contains(k.route.nodes[:k.route.tried], leader) || k.Caller.Router.Addr(leader) == "" {
 		k.forgetLeader() // another member may know the new one
 		k.route.leaderUnknown = true
 		return false
 	}
-	k.c.router.SetLeader(k.group, leader)
+	k.Caller.Router.SetLeader(k.Group, leader)
 	k.route.goTo(leader)
 	return true
 }
 
-func (k *call) forgetLeader() {
+func (k *Call) forgetLeader() {
 	k.route.first = ""
-	if k.c.router.Leader(k.group) == k.Node {
-		k.c.router.SetLeader(k.group, "")
+	if k.Caller.Router.Leader(k.Group) == k.Node {
+		k.Caller.Router.SetLeader(k.Group, "")
 	}
 }

@@ -1,4 +1,4 @@
-package client
+package call
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/protocol"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -18,21 +17,18 @@ import (
 // the evidence that is missing. Only a call that can be repeated at another node may act on a guess, which saves a
 // round trip while nothing is wrong.
 
-// smallValue is the size up to which a write is likely to pass a link with a wrong MTU.
-const smallValue = 1000
-
 // need returns what the call needs of a node.
-func (k *call) need() health.Need {
-	need := health.Need{Group: k.group, Since: k.route.failedAt}
-	if k.keyspace.Mode == store.CP {
+func (k *Call) need() health.Need {
+	need := health.Need{Group: k.Group, Since: k.route.failedAt}
+	if k.Keyspace.Mode == store.CP {
 		need.Class |= health.CP
 	}
-	if k.needsLeader || k.needsAcks && !mutant.StayAtIsolatedNode || k.level == store.Strong || k.level == store.Quorum {
+	if k.Kind.needs == aMajority && (!mutant.StayAtIsolatedNode || !k.Kind.needsAcks()) {
 		need.Class |= health.Majority
 	}
-	if k.bindsToNode() {
+	if k.Kind.bindsToNode() {
 		need.Class |= health.Binds
-		if r, _ := k.Request.(*kvpb.WriteRequest); len(r.GetValue()) > smallValue {
+		if len(k.writeRequest().GetValue()) > smallValue {
 			need.Class |= health.Large
 		}
 	}
@@ -40,60 +36,52 @@ func (k *call) need() health.Need {
 }
 
 // trustingNeed is need, with all that the call may assume without evidence.
-func (k *call) trustingNeed() health.Need {
+func (k *Call) trustingNeed() health.Need {
 	need := k.need()
 	need.MayGuess = k.attempts == 0
-	if k.prefersLeader {
-		need.Leader = k.c.router.Leader(k.group)
+	if k.Kind.prefersLeader() {
+		need.Leader = k.Caller.Router.Leader(k.Group)
 	}
-	if k.c.local != nil {
-		need.Own = k.c.local.Node()
+	if k.Caller.Local != nil {
+		need.Own = k.Caller.Local.Node()
 	}
 	return need
 }
 
-// bindsToNode reports whether the call cannot move to another node once it was sent.
-func (op *operation) bindsToNode() bool {
-	return op.repeatable == atSameNode || op.repeatable == nowhere
-}
-
 // skipsEvidence reports whether the call follows its route without pings.
-func (k *call) skipsEvidence() bool {
-	return k.hedge || k.progress.onlySameNode(&k.operation) ||
-		mutant.RetryAcrossPartition && k.repeatable == atSameNode && !k.needsAcks
+func (k *Call) skipsEvidence() bool {
+	return k.Hedge || k.progress.onlySameNode(&k.Operation) ||
+		(mutant.RetryAcrossPartition && k.Kind == LocalWrite)
 }
-
-// isLocal reports whether this is the own client of the node.
-func (c *Client) isLocal(node string) bool { return c.local != nil && c.local.Node() == node }
 
 // steer makes the first untried node that is ready, or that a ping shows to be able, the next of the route. It returns
 // false if none of them is reachable, and the call should rather return to a node that is.
-func (k *call) steer(ctx context.Context) bool {
-	r, router := &k.route, k.c.router
+func (k *Call) steer(ctx context.Context) bool {
+	r, router := &k.route, k.Caller.Router
 	if k.skipsEvidence() || len(r.nodes) == 1 || router.Standing(r.nodes[r.tried], k.trustingNeed()).Ready {
 		return true
 	}
 	if k.attempts > 0 {
-		k.c.discovery.PingExpired(r.nodes, k.need())
+		k.Caller.Discovery.PingExpired(r.nodes, k.need())
 	}
 	node, _ := k.find(ctx, r.nodes[r.tried:], k.need())
 	if node == "" {
-		if k.prefersLeader {
+		if k.Kind.prefersLeader() {
 			return true
 		}
 		_, reachable := k.find(ctx, r.nodes[:r.tried], health.Need{}) // its ping may still be in progress
 		return !reachable
 	}
 	// The pings may have revealed the leader.
-	if leader := router.Leader(k.group); k.prefersLeader && slices.Contains(r.nodes[r.tried:], leader) && router.Rank(leader) != health.Silent {
+	if leader := router.Leader(k.Group); k.Kind.prefersLeader() && slices.Contains(r.nodes[r.tried:], leader) && router.Rank(leader) != health.Silent {
 		node = leader
 	}
 	r.goTo(node)
 	return true
 }
 
-// halfOfTimeLeft returns half of the time until the deadline of ctx, but at most limit.
-func halfOfTimeLeft(ctx context.Context, limit time.Duration) time.Duration {
+// HalfOfTimeLeft returns half of the time until the deadline of ctx, but at most limit.
+func HalfOfTimeLeft(ctx context.Context, limit time.Duration) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		return min(limit, time.Until(deadline)/2)
 	}
@@ -101,32 +89,32 @@ func halfOfTimeLeft(ctx context.Context, limit time.Duration) time.Duration {
 }
 
 // find is Discovery.Find within the time of the call.
-func (k *call) find(ctx context.Context, nodes []string, need health.Need) (node string, able bool) {
-	return k.c.discovery.Find(ctx, nodes, need, len(k.keyspace.Members(k.group.Shard)), halfOfTimeLeft(ctx, health.MaxWait))
+func (k *Call) find(ctx context.Context, nodes []string, need health.Need) (node string, able bool) {
+	return k.Caller.Discovery.Find(ctx, nodes, need, len(k.members()), HalfOfTimeLeft(ctx, maxWait))
 }
 
 // askWithEvidence is ask, with a precaution if the node has not responded recently. A call that binds to the node
 // is sent only after the node has answered a ping, unless the node is ready. Any other is sent at once, and
 // pings the members if it is late, so that its next attempt knows where to go.
-func (k *call) askWithEvidence(ctx context.Context) error {
-	if k.skipsEvidence() || k.c.isLocal(k.Node) {
+func (k *Call) askWithEvidence(ctx context.Context, need health.Need) error {
+	if k.skipsEvidence() || k.Caller.isLocal(k.Node) {
 		return k.ask(ctx)
 	}
-	n, need, discovery := k.permit.Node, k.need(), k.c.discovery
+	n, discovery := k.permit.Node, k.Caller.Discovery
 	if k.needsLargePing(need) {
 		if err := k.awaitLargePing(ctx); err != nil {
 			return err
 		}
 	}
 	if n.Standing(health.Need{Since: need.Since}, k.began).Able() {
-		if k.needsAcks && !n.Standing(need, k.began.Add(health.MinWait)).Current {
+		if k.Kind.needsAcks() && !n.Standing(need, k.began.Add(minWait)).Current {
 			discovery.Ping(k.Node) // so that steady writes never wait for one
 		}
 		return k.ask(ctx)
 	}
-	if !k.bindsToNode() {
-		nodes := slices.Clone(k.route.nodes[k.route.tried:])
-		defer time.AfterFunc(health.MinWait, func() { discovery.PingExpired(nodes, need) }).Stop()
+	if !k.Kind.bindsToNode() {
+		nodes := slices.Clone(k.route.untried())
+		defer time.AfterFunc(minWait, func() { discovery.PingExpired(nodes, need) }).Stop()
 		return k.ask(ctx)
 	}
 	if n.Standing(health.Need{Class: need.Class, Since: need.Since, MayGuess: k.attempts == 1}, k.began).Ready {
@@ -134,7 +122,7 @@ func (k *call) askWithEvidence(ctx context.Context) error {
 		return k.ask(ctx)
 	}
 	// No better node is known, so this ping also waits for a slow one.
-	limit, cancel := deadline.WithSoft(ctx, max(health.MinWait, halfOfTimeLeft(ctx, protocol.KeepaliveTimeout)))
+	limit, cancel := deadline.WithSoft(ctx, max(minWait, HalfOfTimeLeft(ctx, protocol.KeepaliveTimeout)))
 	defer cancel()
 	if v, err := discovery.Ask(limit, transport.Endpoint{Node: k.Node}, ""); v != health.Answered {
 		k.Wait.Err = limit.Err()
@@ -147,26 +135,26 @@ func (k *call) askWithEvidence(ctx context.Context) error {
 // needsLargePing reports whether an ap write must wait until a large ping has passed, because a link with a wrong MTU
 // would leave its outcome unknown. An application's client checks that only after a failure. A node checks it for all
 // writes that it forwards, because a small one can be stuck behind the large message of any other caller.
-func (k *call) needsLargePing(need health.Need) bool {
-	if k.repeatable != atSameNode {
+func (k *Call) needsLargePing(need health.Need) bool {
+	if k.Kind.repeats != atSameNode {
 		return false
 	}
 	evidence := k.permit.Node.LargeEvidence()
 	if evidence.Doubted {
 		return need.Class&health.Large != 0
 	}
-	return k.c.local != nil && !evidence.Proven
+	return k.Caller.Local != nil && !evidence.Proven
 }
 
 // awaitLargePing waits for a large ping of the attempt's node, and gives the attempt its time again.
-func (k *call) awaitLargePing(ctx context.Context) error {
-	most := health.MaxWait
+func (k *Call) awaitLargePing(ctx context.Context) error {
+	most := maxWait
 	if k.route.tried == len(k.route.nodes) { // no other node is left
 		most = protocol.KeepaliveTimeout
 	}
-	limit, cancel := deadline.WithSoft(ctx, max(health.MinWait, halfOfTimeLeft(ctx, most)))
+	limit, cancel := deadline.WithSoft(ctx, max(minWait, HalfOfTimeLeft(ctx, most)))
 	defer cancel()
-	if err := k.c.discovery.ProveLarge(limit, k.Node); err != nil {
+	if err := k.Caller.Discovery.ProveLarge(limit, k.Node); err != nil {
 		k.Wait.Err = limit.Err()
 		return err
 	}
@@ -176,8 +164,8 @@ func (k *call) awaitLargePing(ctx context.Context) error {
 
 // guessedWrong reports whether pings show that an untried node can serve the call, and the node of the last attempt
 // cannot. Like a redirect, the next attempt then adds no load to a node that serves.
-func (k *call) guessedWrong(ctx context.Context) bool {
-	untried := k.route.nodes[k.route.tried:]
+func (k *Call) guessedWrong(ctx context.Context) bool {
+	untried := k.route.untried()
 	if k.skipsEvidence() || len(untried) == 0 {
 		return false
 	}

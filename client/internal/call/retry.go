@@ -1,4 +1,4 @@
-package client
+package call
 
 import (
 	"errors"
@@ -13,7 +13,7 @@ import (
 )
 
 // The functions of this file are the rules of retries. They read no clock, draw no random number and change nothing:
-// call.next collects the facts, and carries out the decision.
+// Call.next collects the facts, and carries out the decision.
 
 // progress is what the attempts of a call have come to.
 type progress struct {
@@ -25,15 +25,15 @@ type progress struct {
 }
 
 // after returns the progress after an exchange that has failed with err.
-func (p progress) after(op *operation, reach transport.Reach, err *store.Error) progress {
+func (p progress) after(op *Operation, reach transport.Reach, err *store.Error) progress {
 	p.last, p.repeated = err, p.maybeApplied
-	if op.repeatable != anywhere && (reach == transport.Unanswered || reach == transport.Answered && err.MaybeApplied()) {
+	if op.Changes() && (reach == transport.Unanswered || (reach == transport.Answered && err.MaybeApplied())) {
 		p.maybeApplied = true
 	}
 	if wasReceived(reach, err) && err.Reason != keycopy.Paused {
 		p.received++
 	}
-	if err.Code == store.SessionUnreachable || err.Code == store.TooStale && !p.failsFast(op) {
+	if err.Code == store.SessionUnreachable || (err.Code == store.TooStale && !p.failsFast(op)) {
 		if p.refusal == nil || p.refusal.Code != err.Code || p.refusal.Node == err.Node { // the first node is the caller's own or nearest
 			p.refusal = err
 		}
@@ -48,13 +48,13 @@ func wasReceived(reach transport.Reach, err *store.Error) bool {
 
 // failsFast reports whether a replica has refused the session of a call that must not wait long. Such a call
 // makes one attempt at each other replica that answers.
-func (p progress) failsFast(op *operation) bool {
-	return op.sessionWait > 0 && !p.maybeApplied && p.refusal != nil && p.refusal.Code == store.SessionUnreachable
+func (p progress) failsFast(op *Operation) bool {
+	return op.SessionWait > 0 && !p.maybeApplied && p.refusal != nil && p.refusal.Code == store.SessionUnreachable
 }
 
 // onlySameNode reports whether the call may only be repeated at the node of the last attempt.
-func (p progress) onlySameNode(op *operation) bool {
-	return p.maybeApplied && op.repeatable == atSameNode
+func (p progress) onlySameNode(op *Operation) bool {
+	return p.maybeApplied && op.Kind.repeats == atSameNode
 }
 
 // stage says where an attempt has failed.
@@ -72,10 +72,11 @@ const (
 type failure struct {
 	stage       stage
 	reach       transport.Reach
-	slowLeader  bool // see call.slowLeader
+	slowLeader  bool // see Call.slowLeader
 	redirected  bool // the node has named a leader that is in the cluster and was not tried
-	briefWait   bool // see call.setBriefWait
+	briefWait   bool // see Call.setBriefWait
 	leaderKnown bool // the client knows a leader of the group
+	reconnects  bool // the connection to the node of Config.At broke, and the request may be repeated on a new one
 
 	untried      bool          // the route has more nodes
 	attemptsLeft bool          // Config.Attempts allows another
@@ -94,20 +95,22 @@ type decision struct {
 }
 
 // decide returns what follows a failed attempt. p includes that attempt.
-func decide(op *operation, p progress, f failure) decision {
+func decide(op *Operation, p progress, f failure) decision {
 	othersLeft := f.untried && !p.onlySameNode(op)
 	switch {
-	case f.ended, p.maybeApplied && op.repeatable == nowhere:
+	case f.ended, p.maybeApplied && op.Kind.repeats == nowhere:
 		return decision{}
+	case op.Kind.routing == toEntry: // that node's client has made the retries
+		return decision{again: f.reconnects}
 	case f.stage == awaitingTurn:
 		return decision{again: f.wait < f.timeLeft, delay: f.wait}
-	case f.stage == noMembers, f.stage == notAdmitted, op.hedge, !p.last.Retryable():
+	case f.stage == noMembers, f.stage == notAdmitted, op.Hedge, !p.last.Retryable():
 		return decision{}
-	case p.last.Reason == keycopy.Paused && op.repeatable == anywhere: // a write has waited at the node until its deadline
+	case p.last.Reason == keycopy.Paused && op.Kind.repeats == anywhere: // a write has waited at the node until its deadline
 		return f.backOff(decision{}, p.last)
 	case p.failsFast(op):
-		return decision{again: othersLeft && !op.needsLeader}
-	case (p.last.Code == store.SessionUnreachable || p.last.Reason == keycopy.Paused) && op.repeatable != anywhere && f.timeLeft <= health.ShortestAttempt(f.roundTrip):
+		return decision{again: othersLeft && op.Kind.routing != toLeader}
+	case (p.last.Code == store.SessionUnreachable || p.last.Reason == keycopy.Paused) && op.Kind.repeats != anywhere && f.timeLeft <= health.ShortestAttempt(f.roundTrip):
 		return decision{} // a late attempt would turn the rejection into an unknown outcome
 	case p.last.Code == store.SessionUnreachable && f.briefWait:
 		return decision{again: true}
@@ -122,11 +125,11 @@ func decide(op *operation, p progress, f failure) decision {
 // decideExchanged is decide for an exchange whose error and limits allow another attempt. That follows at once
 // if the node did not answer and another one may serve the call, or if the leader is known. A node that answers
 // with an error needs time, so another attempt follows after a backoff.
-func decideExchanged(op *operation, p progress, f failure, othersLeft bool) decision {
+func decideExchanged(op *Operation, p progress, f failure, othersLeft bool) decision {
 	next, code := decision{charged: wasReceived(f.reach, p.last)}, p.last.Code
 	atOnce := false
 	switch {
-	case f.slowLeader, f.reach == transport.Answered && code == store.Overloaded && op.needsLeader:
+	case f.slowLeader, f.reach == transport.Answered && code == store.Overloaded && op.Kind.routing == toLeader:
 		next.sameNode = true // the others would only redirect to it
 	case f.reach != transport.Answered:
 		atOnce = othersLeft
@@ -134,10 +137,10 @@ func decideExchanged(op *operation, p progress, f failure, othersLeft bool) deci
 		atOnce = f.redirected || !f.leaderKnown // a call that looks for the leader waits for its turn
 	case code == store.NotReplicated:
 		return decision{} // the write exists, and another attempt does not replicate it
-	case code == store.Unknown && p.repeated && op.repeatable == atSameNode:
+	case code == store.Unknown && p.repeated && op.Kind.repeats == atSameNode:
 		return decision{} // an ap node does not know the first attempt, which may still arrive
 	case code == store.Unavailable:
-		atOnce = op.keyspace.Mode == store.AP && othersLeft // its replica may be moving, and the others do not need it
+		atOnce = op.Keyspace.Mode == store.AP && othersLeft // its replica may be moving, and the others do not need it
 	}
 	if !atOnce {
 		return f.backOff(next, p.last)
@@ -149,7 +152,7 @@ func decideExchanged(op *operation, p progress, f failure, othersLeft bool) deci
 // backOff returns next with a delay, or ends the call if the deadline leaves no time for an attempt afterwards.
 func (f failure) backOff(next decision, err *store.Error) decision {
 	next.again, next.delay = true, max(min(f.wait, f.timeLeft/2), err.RetryAfter)
-	if f.timeLeft <= 2*leastBackoff || next.delay+err.RetryAfter/2 >= f.timeLeft { // a busy node needs time even to reject
+	if f.timeLeft <= 2*LeastBackoff || next.delay+err.RetryAfter/2 >= f.timeLeft { // a busy node needs time even to reject
 		return decision{}
 	}
 	return next
@@ -162,24 +165,24 @@ func refusesLevel(e *store.Error) bool {
 }
 
 // outcome returns the error of the call, over all its attempts. node is that of the last one.
-func (p progress) outcome(op *operation, node string) error {
+func (p progress) outcome(op *Operation, node string) error {
 	e := p.last
 	if e == nil {
 		return nil
 	}
-	unheard := e.Code == store.Unavailable || e.Code == store.CircuitOpen || e.Code == store.Unknown && op.repeatable == anywhere ||
-		e.Code == store.NotLeader && !op.prefersLeader // the node has no open replica
+	unheard := e.Code == store.Unavailable || e.Code == store.CircuitOpen || (e.Code == store.Unknown && op.Kind.repeats == anywhere) ||
+		(e.Code == store.NotLeader && !op.Kind.prefersLeader()) // the node has no open replica
 	if p.refusal != nil && (unheard || e.Code == p.refusal.Code) {
 		// A replica that refused has given the reason, which says more than that others were silent.
 		e = p.refusal
 	}
-	e = e.WithCall(op.op, op.keyspace.Name, op.group, node)
-	if op.repeatable == anywhere {
+	e = e.WithCall(op.Name, op.Keyspace.Name, op.Group, node)
+	if op.Kind.repeats == anywhere {
 		return transport.AsRead(asUnavailable(e))
 	}
 	// A failed condition or a missing lease is the group's answer to this request number, whichever
 	// attempt has arrived.
-	decided := (e.Code == store.Conflict || e.Code == store.NotFound) && op.repeatable == inGroup
+	decided := (e.Code == store.Conflict || e.Code == store.NotFound) && op.Kind.repeats == inGroup
 	if mutant.M38 && (e.Code == store.Unavailable || e.Code == store.NotLeader) {
 		decided = true
 	}

@@ -1,4 +1,4 @@
-package client
+package call
 
 import (
 	"context"
@@ -16,21 +16,21 @@ import (
 
 // compartment returns which bulkhead of a node the call enters. By default each class of calls has its own, so that
 // large reads, or writes that wait for a disk or a majority, hold up no other calls.
-func (k *call) compartment() route.Compartment {
-	c := route.Compartment{Keyspace: k.group.Keyspace}
-	if k.c.admitter.defaultBulkhead {
-		c.Class = k.work.Class
+func (k *Call) compartment() route.Compartment {
+	c := route.Compartment{Keyspace: k.Group.Keyspace}
+	if k.Caller.Bulkhead.Default {
+		c.Class = k.Work.Class
 	}
 	return c
 }
 
 // takeSlot chooses the node of the next attempt, and takes a slot in its bulkhead. A call that gets none in time moves
 // on. If ok is set, the caller must release the slot.
-func (k *call) takeSlot(ctx context.Context) (slot admission.Ticket, failed failure, ok bool) {
+func (k *Call) takeSlot(ctx context.Context) (slot admission.Ticket, failed failure, ok bool) {
 	k.route.allFull = false
 	for {
 		failed, ok = k.choose(ctx)
-		if !ok || k.bulkhead == nil || k.work.Class.Urgent() {
+		if !ok || k.bulkhead == nil || k.Work.Class.Urgent() {
 			return slot, failed, ok
 		}
 		var err error
@@ -45,48 +45,48 @@ func (k *call) takeSlot(ctx context.Context) (slot admission.Ticket, failed fail
 			}
 			err = k.bulkheadFull()
 		}
-		k.rejected(ctx, RejectedByBulkhead, err)
+		k.rejected(ctx, ByBulkhead, err)
 		return slot, failure{stage: notAdmitted}, false
 	}
 }
 
 // patience returns how much longer the call waits at a full bulkhead before it asks again.
-func (k *call) patience(ctx context.Context, waited time.Duration) time.Duration {
-	wait := k.c.cfg.Resilience.Bulkhead.Wait
+func (k *Call) patience(ctx context.Context, waited time.Duration) time.Duration {
+	wait := k.Caller.Bulkhead.Wait
 	switch {
 	case waited < wait:
-		k.c.discovery.RenewSoon(ctx) // a migration may have begun since the last refresh
+		k.Caller.Discovery.RenewSoon(ctx) // a migration may have begun since the last refresh
 		return wait - waited
-	case wait > 0 && k.c.mayBePaused(k.keyspace):
-		return max(wait, health.MinWait)
-	case !k.c.admitter.defaultBulkhead || !k.responds(k.Node):
+	case wait > 0 && k.Caller.Client.MayBePaused(k.Keyspace):
+		return max(wait, minWait)
+	case !k.Caller.Bulkhead.Default || !k.responds(k.Node):
 		return 0
 	case !k.route.allFull && k.nextForSlot() != k.Node:
 		return 0
 	}
-	since := time.Now().Add(-health.MinWait)
+	since := time.Now().Add(-minWait)
 	if node := k.permit.Node; !node.AnsweredSince(since) && !node.PresentSince(since) {
-		k.c.discovery.Ping(k.Node)
+		k.Caller.Discovery.Ping(k.Node)
 	}
 	return wait
 }
 
 // responds reports whether a node has not missed a request since its last response.
-func (k *call) responds(node string) bool {
-	return k.c.isLocal(node) || k.c.router.Rank(node) != health.Silent
+func (k *Call) responds(node string) bool {
+	return k.Caller.isLocal(node) || k.Caller.Router.Rank(node) != health.Silent
 }
 
 // nextForSlot returns the node at which a call should wait after a full bulkhead, or "". That is the next one of the
 // route. After the last, it is the best one that responds, unless the program has configured the bulkhead.
-func (k *call) nextForSlot() string {
-	all, untried := k.route.nodes, k.route.nodes[k.route.tried:]
-	if k.needsLeader || k.progress.onlySameNode(&k.operation) {
+func (k *Call) nextForSlot() string {
+	all, untried := k.route.nodes, k.route.untried()
+	if k.Kind.routing == toLeader || k.progress.onlySameNode(&k.Operation) {
 		all, untried = []string{k.Node}, nil
 	}
 	if i := slices.IndexFunc(untried, k.responds); i >= 0 {
 		return untried[i]
 	}
-	if i := slices.IndexFunc(all, k.responds); i >= 0 && k.c.admitter.defaultBulkhead {
+	if i := slices.IndexFunc(all, k.responds); i >= 0 && k.Caller.Bulkhead.Default {
 		return all[i]
 	}
 	if len(untried) > 0 {
@@ -96,11 +96,11 @@ func (k *call) nextForSlot() string {
 }
 
 // leaveFullNode makes nextForSlot the next node, and reports whether there is one.
-func (k *call) leaveFullNode(ctx context.Context) bool {
-	if told := k.c.cfg.Observe.Rejected; told != nil {
-		told(k.Node, k.keyspace.Name)
+func (k *Call) leaveFullNode(ctx context.Context) bool {
+	if report := k.Caller.Events.Full; report != nil {
+		report(k.Node, k.Keyspace.Name)
 	}
-	k.c.note(ctx, "bulkhead full", tracing.Node.String(k.Node))
+	k.Caller.Tracing.Note(ctx, "bulkhead full", tracing.Node.String(k.Node))
 	next := k.nextForSlot()
 	if next == "" {
 		return false
@@ -111,15 +111,15 @@ func (k *call) leaveFullNode(ctx context.Context) bool {
 }
 
 // bulkheadFull returns the error of a call that has left its last bulkhead.
-func (k *call) bulkheadFull() error {
-	limit := k.c.cfg.Resilience.Bulkhead
+func (k *Call) bulkheadFull() error {
+	limit := k.Caller.Bulkhead
 	e := &store.Error{
-		Code: store.Overloaded, Node: k.Node, RetryAfter: max(limit.Wait, leastBackoff),
-		Msg: fmt.Sprintf("%s rejected the call, because it has too many calls in progress at %s; it allows %d per keyspace", k.c.admitter.owner, k.Node, limit.Calls),
+		Code: store.Overloaded, Node: k.Node, RetryAfter: max(limit.Wait, LeastBackoff),
+		Msg: fmt.Sprintf("%s rejected the call, because it has too many calls in progress at %s; it allows %d per keyspace", k.Caller.Owner, k.Node, limit.Calls),
 		Try: "fewer calls at a time, or a higher Resilience.Bulkhead.Calls in the Go client's Config",
 	}
-	if k.c.admitter.defaultBulkhead {
-		e.Msg = fmt.Sprintf("%s rejected the call, because %s has not responded to %d earlier calls", k.c.admitter.owner, k.Node, limit.Calls)
+	if k.Caller.Bulkhead.Default {
+		e.Msg = fmt.Sprintf("%s rejected the call, because %s has not responded to %d earlier calls", k.Caller.Owner, k.Node, limit.Calls)
 		e.Try = "again in a moment, or check the nodes with kvctl cluster status"
 	}
 	return e

@@ -1,4 +1,4 @@
-package client
+package call
 
 import (
 	"strconv"
@@ -9,20 +9,20 @@ import (
 )
 
 func TestPutPredictsTheSizeOfAGet(t *testing.T) {
-	var a admitter
+	var s Sizes
 	put := func(key string, size int) {
-		a.notePut("app", &store.Command{Op: store.Put, Key: key, Value: make([]byte, size)})
+		s.NotePut("app", &store.Command{Op: store.Put, Key: key, Value: make([]byte, size)})
 	}
 	expect := func(when string, want admission.Class) {
 		t.Helper()
-		if got := a.workOf("app", &store.Query{Key: "k"}).Class; got != want {
+		if got := s.OfRead("app", &store.Query{Key: "k"}).Class; got != want {
 			t.Errorf("%s, a get has the class %d, want %d", when, got, want)
 		}
 	}
 	expect("at first", admission.UnknownRead)
 	put("k", 100_000)
 	expect("after a large put", admission.LargeRead)
-	for i := range 20 * len(a.sizes) {
+	for i := range 20 * len(s.recent) {
 		put(strconv.Itoa(i), 10)
 	}
 	expect("after small puts of other keys", admission.LargeRead)

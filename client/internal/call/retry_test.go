@@ -1,4 +1,4 @@
-package client
+package call
 
 import (
 	"testing"
@@ -11,12 +11,13 @@ import (
 
 // These operations have no client, so the rules cannot use one.
 var (
-	cpRead        = operation{keyspace: shard.Keyspace{Mode: store.CP}}
-	cpWrite       = operation{keyspace: shard.Keyspace{Mode: store.CP}, repeatable: inGroup, needsLeader: true}
-	apRead        = operation{keyspace: shard.Keyspace{Mode: store.AP}}
-	apWrite       = operation{keyspace: shard.Keyspace{Mode: store.AP}, repeatable: atSameNode}
-	catalogChange = operation{repeatable: nowhere, needsLeader: true}
-	hurriedRead   = operation{sessionWait: time.Second}
+	cpRead        = Operation{Kind: SessionRead, Keyspace: shard.Keyspace{Mode: store.CP}}
+	cpWrite       = Operation{Kind: CPWrite, Keyspace: shard.Keyspace{Mode: store.CP}}
+	apRead        = Operation{Kind: SessionRead, Keyspace: shard.Keyspace{Mode: store.AP}}
+	apWrite       = Operation{Kind: LocalWrite, Keyspace: shard.Keyspace{Mode: store.AP}}
+	catalogChange = Operation{Kind: CatalogChange}
+	hurriedRead   = Operation{Kind: SessionRead, SessionWait: time.Second}
+	entryRead     = Operation{Kind: EntryRead}
 )
 
 // failedExchange is how an exchange has failed.
@@ -34,7 +35,7 @@ var (
 	noAnswer = failedExchange{transport.Unanswered, store.Error{Code: store.Unknown}}
 )
 
-func progressAfter(op *operation, attempts []failedExchange) progress {
+func progressAfter(op *Operation, attempts []failedExchange) progress {
 	var p progress
 	for _, a := range attempts {
 		p = p.after(op, a.reach, &a.err)
@@ -63,7 +64,7 @@ func TestDecisionAfterAFailedAttempt(t *testing.T) {
 	left := func(d time.Duration) func(*failure) { return func(f *failure) { f.timeLeft = d } }
 	for _, c := range []struct {
 		name     string
-		op       operation
+		op       Operation
 		attempts attempts
 		change   func(*failure)
 		want     decision
@@ -94,11 +95,13 @@ func TestDecisionAfterAFailedAttempt(t *testing.T) {
 		{"refused session in a hurry", hurriedRead, attempts{unreachable}, nil, free},
 		{"the hurry lasts", hurriedRead, attempts{unreachable, answeredWith(store.TooStale)}, nil, free},
 		{"the hurry ends at the last replica", hurriedRead, attempts{unreachable, noAnswer}, lastNode, end},
-		{"hedge", operation{hedge: true}, attempts{notSent}, nil, end},
+		{"hedge", Operation{Hedge: true}, attempts{notSent}, nil, end},
+		{"the entry node has made the retries", entryRead, unavailable, nil, end},
+		{"the connection to the entry node broke", entryRead, attempts{noAnswer}, func(f *failure) { f.reconnects = true }, free},
 		{"no attempts left", cpRead, attempts{noAnswer}, func(f *failure) { f.attemptsLeft = false }, end},
 		{"caller has left", cpRead, attempts{notSent}, func(f *failure) { f.ended = true }, end},
 		{"near deadline", cpRead, unavailable, left(wait), decision{again: true, charged: true, delay: wait / 2}},
-		{"no time for an attempt", cpRead, unavailable, left(2 * leastBackoff), end},
+		{"no time for an attempt", cpRead, unavailable, left(2 * LeastBackoff), end},
 		{"no members", cpRead, unavailable, at(noMembers), end},
 		{"open circuits", cpRead, attempts{noAnswer}, at(circuitsOpen), freeLater},
 		{"a read that was not admitted", cpRead, overloaded, at(notAdmitted), end},
@@ -117,7 +120,7 @@ func TestOutcomeCoversAllAttempts(t *testing.T) {
 	type attempts = []failedExchange
 	for _, c := range []struct {
 		name     string
-		op       operation
+		op       Operation
 		attempts attempts
 		want     store.Code
 	}{

@@ -1,0 +1,108 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"github.com/dialkv/dialkv/client/internal/call"
+	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/admission"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/store"
+)
+
+// pinned is the dispatcher of a client with Config.At. Its requests carry the whole session, and the client of that node
+// returns the new one.
+type pinned struct{ c *Client }
+
+func (p pinned) findsGroups() bool { return true }
+
+func (p pinned) close() {}
+
+// newCall returns a call on a key. Without the topology, all groups of the keyspace share a gate.
+func (p pinned) newCall(kind call.Kind, name, keyspace, key string) *call.Call {
+	ks, _ := p.c.router.Topology().Keyspace(keyspace)
+	ks.Name = keyspace
+	return p.c.newCall(kind, name, ks, store.GroupID{Shard: ks.Shard(key)})
+}
+
+func (p pinned) read(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.Query, s *Session, wait time.Duration) (page store.Page, err error) {
+	defer func() { err = p.explain("get", ks, err) }()
+	var tok []byte
+	if isResumable(ks, q) { // the entries of the other groups must not be shortened
+		tok, err = s.encodeFor(group)
+	} else {
+		tok, err = p.c.wholeToken(ctx, s)
+	}
+	if err != nil {
+		return page, p.c.forCaller(ctx, err)
+	}
+	r, response := protocol.ToQuery(q), new(kvpb.ReadResponse)
+	r.Keyspace, r.KeyspaceId, r.Shard = ks.Name, group.Keyspace, group.Shard
+	r.Token, r.SessionWaitNs = tok, int64(wait)
+	k := p.newCall(call.EntryRead, opOf(q), ks.Name, q.Key)
+	k.Request, k.Response = r, response
+	k.Level = q.Level
+	k.Work = p.c.caller.Sizes.OfRead(ks.Name, &q)
+	k.Decode = func() (_ int, err error) {
+		page, err = protocol.FromPage(response)
+		s.noteError(err)
+		if err == nil {
+			err = s.merge(response.GetToken(), tok)
+		}
+		return admission.SizeOf(&page), err
+	}
+	err = k.Run(ctx)
+	return page, err
+}
+
+func (p pinned) write(ctx context.Context, ks shard.Keyspace, group store.GroupID, c store.Command, s *Session, wait time.Duration) (result store.Result, err error) {
+	defer func() { err = p.explain(c.Name(), ks, err) }()
+	tok, err := p.c.wholeToken(ctx, s)
+	if err != nil {
+		return result, p.c.forCaller(ctx, err)
+	}
+	r, response := protocol.ToCommand(c), new(kvpb.WriteResponse)
+	r.Keyspace, r.KeyspaceId, r.Shard = ks.Name, group.Keyspace, group.Shard
+	r.Token, r.SessionWaitNs = tok, int64(wait)
+	k := p.newCall(call.EntryWrite, c.Name(), ks.Name, c.Key)
+	if k.Keyspace.Mode == store.AP && call.OfWrite(&k.Keyspace, c.W) == call.AckedWrite {
+		k.Kind = call.EntryAckedWrite
+	}
+	k.Request, k.Response = r, response
+	k.Work.Work = admission.OfWrite(c.Op, r)
+	p.c.caller.Sizes.NotePut(ks.Name, &c)
+	k.Decode = func() (_ int, err error) {
+		result, err = protocol.FromResult(response)
+		switch merged := s.merge(response.GetToken(), tok); {
+		case merged == nil:
+		case err == nil:
+			err = &store.Error{Code: store.Unknown, Msg: "the session token in the response cannot be read", Cause: merged}
+		case isDefinite(err):
+			err = forgotten(err, merged)
+		}
+		return k.Work.SizeWith(&result), err
+	}
+	err = k.Run(ctx)
+	return result, err
+}
+
+func (p pinned) watch(life, ctx context.Context, ks shard.Keyspace, r *kvpb.WatchRequest, _ string) (stream *transport.WatchStream, _ string, err error) {
+	k := p.c.newCall(call.EntryRead, "watch", ks, store.GroupID{})
+	k.Send = func(ctx context.Context, cc *transport.Conn) (came transport.Reach, err error) {
+		stream, came, err = cc.OpenWatch(life, ctx, kvpb.Front_Watch_FullMethodName, r)
+		return came, err
+	}
+	err = k.Run(ctx)
+	return stream, p.c.cfg.At, p.explain("watch", ks, err)
+}
+
+// explain adds the operation, the node and the keyspace to an error that lacks them.
+func (p pinned) explain(op string, ks shard.Keyspace, err error) error {
+	if err == nil {
+		return nil
+	}
+	return store.AsError(err).WithCall(op, ks.Name, store.GroupID{}, p.c.cfg.At)
+}
