@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/client/internal/call"
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/transport"

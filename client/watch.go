@@ -92,8 +92,7 @@ func (w *Watch) establish(q store.WatchQuery, o options) (err error) {
 	k := w.k
 	timed := k.c.timeout.limit(w.life, o.timeout)
 	defer timed.End()
-	ctx = timed
-	ctx, traced := k.begin(ctx, "watch")
+	ctx, traced := k.begin(timed, "watch")
 	defer func() { tracing.End(traced, err) }()
 	return k.explain(protocol.AsOldPosition(k.routed(ctx, func(ks shard.Keyspace) error {
 		err := w.connect(ctx, ks, q, o)

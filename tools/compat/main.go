@@ -7,6 +7,7 @@
 //	go -C tools run ./compat proto      the protobuf API
 //	go -C tools run ./compat routes     the HTTP routes
 //	go -C tools run ./compat behavior   failures and latency of random workloads; -h lists its flags
+//	go -C tools run ./compat cost       the instructions of a put and a get; -h lists its flags
 //	go -C tools run ./compat programs 0.7.0
 //	                                    print the directory with kvctl and kvnode of that release
 //	go -C tools run ./compat types windows darwin
@@ -56,6 +57,8 @@ func execute(ctx context.Context, args []string) error {
 		return nil
 	case len(args) > 0 && args[0] == "behavior":
 		return compareBehavior(ctx, root, args[1:])
+	case len(args) > 0 && args[0] == "cost":
+		return compareCost(ctx, root, args[1:])
 	case len(args) == 2 && args[0] == "programs":
 		r, err := findRelease(releases, args[1])
 		if err != nil {
@@ -71,7 +74,7 @@ func execute(ctx context.Context, args []string) error {
 	case len(args) == 2 && checks[args[0]] != nil && args[1] == "newest":
 		return compare(ctx, root, args[0], releases[len(releases)-1:])
 	}
-	return fmt.Errorf("%q: api|commands|proto|routes [newest], behavior [FLAG…], programs RELEASE, or types GOOS…", args)
+	return fmt.Errorf("%q: api|commands|proto|routes [newest], behavior|cost [FLAG…], programs RELEASE, or types GOOS…", args)
 }
 
 // compare runs the named check against each of the given releases.
