@@ -24,7 +24,7 @@ type call struct {
 	size int
 	// timeout is the time from the call's arrival to end, its deadline.
 	timeout time.Duration
-	end     time.Time
+	end     instant
 	// soft is set for a waiting call whose deadline extends while data moves.
 	soft bool
 	// relayed is set for a waiting call that has passed an earlier gate.
@@ -34,20 +34,20 @@ type call struct {
 
 	// The remaining fields are set on admission. load is the cost of this call and of those that were in progress.
 	number, cost, load int
-	admittedAt         time.Time
+	admittedAt         instant
 }
 
 // arrivedAt returns when the call came to the gate.
-func (c *call) arrivedAt() time.Time { return c.end.Add(-c.timeout) }
+func (c *call) arrivedAt() instant { return c.end.Add(-c.timeout) }
 
 // timeLeft returns the time until the deadline, without its extensions.
-func (c *call) timeLeft(now time.Time) time.Duration { return c.end.Sub(now) }
+func (c *call) timeLeft(now instant) time.Duration { return c.end.Sub(now) }
 
 // took returns the time since the call was admitted. It is never 0, which would mean an unknown minimum.
-func (c *call) took(now time.Time) time.Duration { return max(now.Sub(c.admittedAt), 1) }
+func (c *call) took(now instant) time.Duration { return max(now.Sub(c.admittedAt), 1) }
 
 // overdue reports whether the call has used half of its timeout.
-func (c *call) overdue(now time.Time) bool { return c.timeLeft(now) <= c.timeout/2 }
+func (c *call) overdue(now instant) bool { return c.timeLeft(now) <= c.timeout/2 }
 
 // class returns the range of the call's size: up to Small, and then up to each fourfold size.
 func (c *call) class() int {

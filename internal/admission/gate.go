@@ -63,6 +63,8 @@ func WithRelayed(ctx context.Context) context.Context {
 
 // Gate admits the calls that share a bottleneck. It is safe for concurrent use.
 type Gate struct {
+	created time.Time
+
 	mu       sync.Mutex
 	queue    queue
 	sweeping bool
@@ -71,8 +73,10 @@ type Gate struct {
 }
 
 // NewGate returns an open gate.
-func NewGate(limits Limits) *Gate {
-	return &Gate{queue: newQueue(limits), all: new(atomic.Int64)}
+func NewGate(limits Limits) *Gate { return newGate(limits, new(atomic.Int64)) }
+
+func newGate(limits Limits, all *atomic.Int64) *Gate {
+	return &Gate{created: time.Now(), queue: newQueue(limits), all: all}
 }
 
 // Ticket belongs to an admitted call. The zero value belongs to none, and its methods do nothing.
@@ -83,12 +87,14 @@ type Ticket struct {
 	call call
 }
 
-func newCall(ctx context.Context, size int, now time.Time) call {
-	end, ok := ctx.Deadline()
-	if !ok {
-		end = now.Add(noTimeout)
+// newCall returns a call that arrives now.
+func (g *Gate) newCall(ctx context.Context, size int) (_ call, now instant) {
+	arrival, left := time.Now(), noTimeout
+	if end, ok := ctx.Deadline(); ok {
+		left = min(max(end.Sub(arrival), 0), noTimeout)
 	}
-	return call{size: size, timeout: max(end.Sub(now), 1), end: end}
+	now = g.instantOf(arrival)
+	return call{size: size, timeout: max(left, 1), end: now.Add(left)}, now
 }
 
 // ticket returns the ticket of an admitted call. mu must be held.
@@ -109,8 +115,7 @@ func (g *Gate) Enter(ctx context.Context, size int) (Ticket, error) {
 // EnterWhile is Enter for a caller that may stop waiting. patience is called when the wait begins, and again whenever
 // the time that it has returned is over. If that time is not positive, the error is ErrGaveUp.
 func (g *Gate) EnterWhile(ctx context.Context, size int, patience func(waited time.Duration) time.Duration) (Ticket, error) {
-	now := time.Now()
-	c := newCall(ctx, size, now)
+	c, now := g.newCall(ctx, size)
 	g.all.Add(1)
 	g.mu.Lock()
 	if g.queue.arrive(&c, now) {
@@ -134,7 +139,7 @@ func (g *Gate) EnterWhile(ctx context.Context, size int, patience func(waited ti
 // await returns when the call has left the queue, or ctx or the caller's patience has ended.
 func (g *Gate) await(ctx context.Context, done <-chan struct{}, patience func(time.Duration) time.Duration) {
 	began := time.Now()
-	defer deadline.ExtendWhile(ctx, g.advancing)()
+	defer deadline.ExtendWhile(ctx, func(since time.Time) bool { return g.advancing(g.instantOf(since)) })()
 	for {
 		var again <-chan time.Time
 		if patience != nil {
@@ -157,7 +162,7 @@ func (g *Gate) await(ctx context.Context, done <-chan struct{}, patience func(ti
 // endWait takes the call out of the queue if it is still there, and returns the result of its wait.
 func (g *Gate) endWait(ctx context.Context, w *waiter) (Ticket, error) {
 	g.mu.Lock()
-	now := time.Now()
+	now := g.now()
 	switch err := ctx.Err(); {
 	case w.left:
 	case err == nil:
@@ -183,8 +188,7 @@ func (g *Gate) endWait(ctx context.Context, w *waiter) (Ticket, error) {
 
 // Resume admits a call immediately, because it continues work that a rejection would waste.
 func (g *Gate) Resume(ctx context.Context, size int) Ticket {
-	now := time.Now()
-	c := newCall(ctx, size, now)
+	c, now := g.newCall(ctx, size)
 	c.resumed = true
 	g.all.Add(1)
 	g.mu.Lock()
@@ -198,7 +202,7 @@ func (g *Gate) Resume(ctx context.Context, size int) Ticket {
 func (g *Gate) sweep() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.queue.sweep(int(g.all.Load()), time.Now())
+	g.queue.sweep(int(g.all.Load()), g.now())
 	g.sweeping = len(g.queue.waiting) > 0
 	if g.sweeping {
 		time.AfterFunc(sweepInterval, g.sweep)
@@ -206,17 +210,17 @@ func (g *Gate) sweep() {
 }
 
 // advancing reports whether a call has advanced recently, and since the given time.
-func (g *Gate) advancing(since time.Time) bool {
+func (g *Gate) advancing(since instant) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.queue.window.advancedAt.After(since) && !g.queue.stalled(time.Now())
+	return g.queue.window.advancedAt.After(since) && !g.queue.stalled(g.now())
 }
 
 // Advance notes that the data of a late call is moving.
 func (g *Gate) Advance() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.queue.advance(time.Now())
+	g.queue.advance(g.now())
 }
 
 // Watch returns the context for the work of the call. With deadline.Extend, the work shows the gate that it is slow and
@@ -268,6 +272,6 @@ func (t *Ticket) release(how ending, size int) {
 	g.all.Add(-1)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.queue.finish(&t.call, how, size, time.Now())
+	g.queue.finish(&t.call, how, size, g.now())
 	*t = Ticket{}
 }

@@ -31,7 +31,7 @@ func (s *Gates[K]) Of(key K, limits Limits) *Gate {
 		maps.DeleteFunc(s.all, func(_ K, g *Gate) bool { return g.idle() })
 		s.pruneAt = 2 * len(s.all)
 	}
-	g := &Gate{queue: newQueue(limits), all: &s.calls}
+	g := newGate(limits, &s.calls)
 	s.all[key] = g
 	return g
 }

@@ -27,19 +27,19 @@ type queue struct {
 	// waiting is in order of arrival, and has not been empty since waitingSince. It may include calls that have
 	// left, but not at its ends.
 	waiting      []*waiter
-	waitingSince time.Time
+	waitingSince instant
 
 	// usualSize is a moving average over recent calls, or Usual.
 	usualSize int
 	// longest is the most time that a recent call has taken.
 	longest estimate[time.Duration]
 	// countedFrom is when the window last counted no call.
-	countedFrom time.Time
+	countedFrom instant
 	// lastStall has the length and the end of the last time in which no call advanced for stallTime.
 	lastStall estimate[time.Duration]
 	// overdueAt is when a call last ended after half of its timeout, and rejectedAt when one was last rejected.
 	// They change only which waiting call is next.
-	overdueAt, rejectedAt time.Time
+	overdueAt, rejectedAt instant
 	growth                growth
 }
 
@@ -50,7 +50,7 @@ type growth struct {
 	// at the owner's other gates, because workers may move from gate to gate.
 	from, fromAll int
 	// at is when there were last a quarter more.
-	at time.Time
+	at instant
 }
 
 func newQueue(limits Limits) queue { return queue{limits: limits, usualSize: Usual} }
@@ -71,7 +71,7 @@ func (w *waiter) leave(err error) {
 }
 
 // arrive starts a call if it need not wait, and reports whether it has.
-func (q *queue) arrive(c *call, now time.Time) bool {
+func (q *queue) arrive(c *call, now instant) bool {
 	if len(q.waiting) > 0 {
 		return false
 	}
@@ -91,7 +91,7 @@ func (q *queue) arrive(c *call, now time.Time) bool {
 }
 
 // enqueue makes a call wait. While calls wait, sweep must be called at each sweepInterval.
-func (q *queue) enqueue(c call, now time.Time, wake func()) *waiter {
+func (q *queue) enqueue(c call, now instant, wake func()) *waiter {
 	if len(q.waiting) == 0 {
 		q.waitingSince = now
 	}
@@ -120,7 +120,7 @@ func (q *queue) fits(c *call) bool {
 	return q.limits.CallsOnly || q.window.fits(c, q.cost(c))
 }
 
-func (q *queue) start(c *call, now time.Time) {
+func (q *queue) start(c *call, now instant) {
 	if q.window.bytes == 0 {
 		q.countedFrom = now
 	}
@@ -129,7 +129,7 @@ func (q *queue) start(c *call, now time.Time) {
 }
 
 // finish releases a call that has ended with size bytes.
-func (q *queue) finish(c *call, how ending, size int, now time.Time) {
+func (q *queue) finish(c *call, how ending, size int, now instant) {
 	if how != abandoned {
 		q.advance(now)
 	}
@@ -148,7 +148,7 @@ func (q *queue) finish(c *call, how ending, size int, now time.Time) {
 }
 
 // noteTime updates the estimates by which waiting calls are ordered and rejected.
-func (q *queue) noteTime(c *call, how ending, now time.Time) {
+func (q *queue) noteTime(c *call, how ending, now instant) {
 	took, counted := c.took(now), c.number > q.window.forgotten
 	longer, expired := took > q.longest.value, now.Sub(q.longest.at) >= calmTime
 	if (longer && counted) || (how == served && (longer || expired)) {
@@ -160,12 +160,12 @@ func (q *queue) noteTime(c *call, how ending, now time.Time) {
 }
 
 // stalled reports whether no call has advanced for stallTime, or for longer if calls take that long anyway.
-func (q *queue) stalled(now time.Time) bool {
+func (q *queue) stalled(now instant) bool {
 	return now.Sub(q.window.advancedAt) >= min(max(stallTime, q.longest.value*3/2), 2*stallTime)
 }
 
 // advance notes that a call has finished, or that its data has moved.
-func (q *queue) advance(now time.Time) {
+func (q *queue) advance(now instant) {
 	if q.stalled(now) {
 		q.lastStall = estimate[time.Duration]{now.Sub(q.window.advancedAt), now}
 		q.forgetStalled(now)
@@ -174,14 +174,14 @@ func (q *queue) advance(now time.Time) {
 }
 
 // forgetStalled stops counting the calls in progress if none has advanced for stallTime.
-func (q *queue) forgetStalled(now time.Time) {
+func (q *queue) forgetStalled(now instant) {
 	if q.stalled(now) && now.Sub(q.countedFrom) >= stallTime {
 		q.window.forget()
 	}
 }
 
 // dispatch starts waiting calls as far as they fit.
-func (q *queue) dispatch(now time.Time) {
+func (q *queue) dispatch(now instant) {
 	for {
 		q.trim(now)
 		w := q.next(now)
@@ -196,7 +196,7 @@ func (q *queue) dispatch(now time.Time) {
 // next returns the call whose turn it is, or nil. That is the oldest. But during an overload the oldest would always
 // start just before its deadline, so then it is the newest. If that is short of time too, the place is left to a call
 // that has yet to arrive.
-func (q *queue) next(now time.Time) *waiter {
+func (q *queue) next(now instant) *waiter {
 	if len(q.waiting) == 0 {
 		return nil
 	}
@@ -216,7 +216,7 @@ func (q *queue) next(now time.Time) *waiter {
 func (q *queue) needed(w *waiter) time.Duration { return max(q.longest.value*3/2, w.slowAfter(0)/8) }
 
 // trim removes the calls that have left, or must leave, from both ends of the queue.
-func (q *queue) trim(now time.Time) {
+func (q *queue) trim(now instant) {
 	for len(q.waiting) > 0 && q.expire(q.waiting[0], now) {
 		q.waiting[0] = nil
 		q.waiting = q.waiting[1:]
@@ -231,7 +231,7 @@ func (q *queue) trim(now time.Time) {
 }
 
 // expire rejects an overdue call that would miss its deadline, and reports whether the call has left the queue.
-func (q *queue) expire(w *waiter, now time.Time) bool {
+func (q *queue) expire(w *waiter, now instant) bool {
 	if !w.left && !w.soft && !q.stalled(now) && w.overdue(now) && w.timeLeft(now) < q.needed(w) {
 		q.timeOut(w, now)
 	}
@@ -239,7 +239,7 @@ func (q *queue) expire(w *waiter, now time.Time) bool {
 }
 
 // sweep makes the decisions that depend only on time. all is the number of calls at all gates of the owner.
-func (q *queue) sweep(all int, now time.Time) {
+func (q *queue) sweep(all int, now instant) {
 	if len(q.waiting) == 0 {
 		return
 	}
@@ -258,7 +258,7 @@ func (q *queue) sweep(all int, now time.Time) {
 // afterwards may be the end of that overload, so they wait for three quarters of their timeout at most. A shorter wait
 // would hide further growth. Relayed calls are exempt: a batch that arrives over a slow link looks like growth, and the
 // earlier gate can tell.
-func (q *queue) watchGrowth(all int, now time.Time) {
+func (q *queue) watchGrowth(all int, now instant) {
 	overdue := func(w *waiter) bool { return w.soft && !w.relayed && w.overdue(now) }
 	first, present := slices.IndexFunc(q.waiting, overdue), q.calls+len(q.waiting)
 	if first < 0 || q.stalled(now) {
@@ -287,7 +287,7 @@ func (q *queue) watchGrowth(all int, now time.Time) {
 }
 
 // timeOut removes a call that has run out of time. That is no overload if the call has waited for a stall to end.
-func (q *queue) timeOut(w *waiter, now time.Time) {
+func (q *queue) timeOut(w *waiter, now instant) {
 	waited := now.Sub(w.arrivedAt())
 	inLastStall := min(q.lastStall.value, q.lastStall.at.Sub(w.arrivedAt()))
 	if q.stalled(now) || inLastStall > waited*3/4 {
@@ -297,7 +297,7 @@ func (q *queue) timeOut(w *waiter, now time.Time) {
 	}
 }
 
-func (q *queue) reject(w *waiter, now time.Time) {
+func (q *queue) reject(w *waiter, now instant) {
 	q.overdueAt = now
 	q.rejectedAt = now
 	w.leave(&store.Error{

@@ -18,7 +18,7 @@ const (
 type script struct {
 	queue
 	t       *testing.T
-	now     time.Time
+	now     instant
 	timeout time.Duration
 	size    int
 	// soft and relayed apply to new calls. elsewhere is the number of calls at the owner's other gates.

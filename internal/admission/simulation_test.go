@@ -13,8 +13,6 @@ import (
 // This file runs the rules of a gate before a simulated bottleneck. It needs no goroutines, so a seed always gives the
 // same result.
 
-var epoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
-
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
 type event struct {
@@ -46,7 +44,7 @@ type clock struct {
 	count   int
 }
 
-func (c *clock) now() time.Time { return epoch.Add(c.elapsed) }
+func (c *clock) now() instant { return epoch.Add(c.elapsed) }
 
 func (c *clock) after(d time.Duration, run func()) {
 	c.count++

@@ -22,7 +22,7 @@ const (
 // estimate is a value that is valid for a while after a call has confirmed it.
 type estimate[T any] struct {
 	value T
-	at    time.Time
+	at    instant
 }
 
 // window limits the bytes in progress, but only after a call was late. It reads no clock and takes no lock.
@@ -38,7 +38,7 @@ type window struct {
 	recent []call
 	// advancedAt is when a call was last served, or its data moved. Late calls show a queue only if that is recent.
 	// Otherwise they wait for something else, such as a majority.
-	advancedAt time.Time
+	advancedAt instant
 
 	// minima has the least time that recent calls of each size class have taken.
 	minima [sizeClasses]estimate[time.Duration]
@@ -46,21 +46,21 @@ type window struct {
 	carried estimate[int]
 
 	// neededAt is when a call last waited, or when the window closed.
-	neededAt time.Time
+	neededAt instant
 	// slowAt is when a call was last both late and slow.
-	slowAt time.Time
+	slowAt instant
 	// missedAt is when a late call last missed its deadline, and backlogAt when the queue before the window had last
 	// stood for long.
-	missedAt, backlogAt time.Time
+	missedAt, backlogAt instant
 }
 
 // overloaded reports whether the window may shrink. Otherwise slow calls are only a burst.
-func (w *window) overloaded(now time.Time) bool {
+func (w *window) overloaded(now instant) bool {
 	return now.Sub(w.missedAt) < memory || now.Sub(w.backlogAt) < memory
 }
 
 // proven returns the largest load with which a recent call was served, or 0.
-func (w *window) proven(now time.Time) int {
+func (w *window) proven(now instant) int {
 	if now.Sub(w.carried.at) >= calmTime {
 		return 0
 	}
@@ -79,7 +79,7 @@ func (w *window) fits(c *call, cost int) bool {
 }
 
 // age opens a window that is no longer needed, and closes it if a call in progress has become late.
-func (w *window) age(now time.Time) {
+func (w *window) age(now instant) {
 	if w.limit > 0 && now.Sub(w.neededAt) >= calmTime && now.Sub(w.slowAt) >= calmTime {
 		w.open()
 	}
@@ -103,7 +103,7 @@ func (w *window) age(now time.Time) {
 
 // least returns the minimum for a call, or 0. If it exceeds the call's timeout, no served call would ever correct it,
 // so it expires.
-func (w *window) least(c *call, now time.Time) time.Duration {
+func (w *window) least(c *call, now instant) time.Duration {
 	m := w.minima[c.class()]
 	if m.value >= c.timeout && now.Sub(m.at) >= memory {
 		return 0
@@ -112,7 +112,7 @@ func (w *window) least(c *call, now time.Time) time.Duration {
 }
 
 // showsQueue reports whether a call is late, although others have advanced since it began.
-func (w *window) showsQueue(c *call, now time.Time) bool {
+func (w *window) showsQueue(c *call, now instant) bool {
 	return w.advancedAt.After(c.admittedAt) && c.took(now) > c.lateAfter(w.least(c, now))
 }
 
@@ -123,7 +123,7 @@ func (w *window) open() {
 }
 
 // close stops the growth of the bytes in progress. It leaves room for a second call, because one call is no queue.
-func (w *window) close(now time.Time) {
+func (w *window) close(now instant) {
 	if w.limit > 0 {
 		return
 	}
@@ -139,7 +139,7 @@ func (w *window) forget() {
 }
 
 // start counts a call that was admitted.
-func (w *window) start(c *call, cost int, now time.Time) {
+func (w *window) start(c *call, cost int, now instant) {
 	w.bytes += cost
 	w.lastCost = cost
 	w.last++
@@ -151,7 +151,7 @@ func (w *window) start(c *call, cost int, now time.Time) {
 }
 
 // finish releases a call, and learns from the time that it took.
-func (w *window) finish(c *call, served bool, now time.Time) {
+func (w *window) finish(c *call, served bool, now instant) {
 	if c.number <= w.forgotten {
 		return
 	}
@@ -174,7 +174,7 @@ func (w *window) finish(c *call, served bool, now time.Time) {
 }
 
 // adjust changes the limit of a closed window after a call.
-func (w *window) adjust(c *call, served, raisedMinimum bool, now time.Time) {
+func (w *window) adjust(c *call, served, raisedMinimum bool, now instant) {
 	took, least := c.took(now), w.least(c, now)
 	late, slow := took > c.lateAfter(least), took > c.slowAfter(least)
 	missed := late && !served && c.timeLeft(now) <= 0
@@ -206,7 +206,7 @@ func (w *window) adjust(c *call, served, raisedMinimum bool, now time.Time) {
 
 // measure updates the estimates with a call that was served. An expired minimum rises only if the calls of this window
 // cannot have caused the delay. Otherwise a lasting queue would become the minimum.
-func (w *window) measure(c *call, now time.Time) {
+func (w *window) measure(c *call, now instant) {
 	took, least := c.took(now), &w.minima[c.class()]
 	alone := (c.load == c.cost && c.number == w.last) || (w.limit > 0 && w.limit <= leastBytes)
 	calm := took <= c.slowAfter(least.value) && now.Sub(w.slowAt) >= calmTime
@@ -241,7 +241,7 @@ func (w *window) grow(c *call, gain float64) {
 // shrink replaces the share of a finished call by gain times as much. A limit far above the load that was too much for
 // the call falls at once. It keeps room for what the slowest link carries in the call's time. Without a backlog, the
 // overload was a single burst, and the limit also keeps the part of it that was served.
-func (w *window) shrink(c *call, gain float64, now time.Time) {
+func (w *window) shrink(c *call, gain float64, now instant) {
 	least := max(int(leastBytes*c.slowAfter(0)/longQueue), 1)
 	if now.Sub(w.backlogAt) >= memory {
 		least = max(least, w.proven(now))
