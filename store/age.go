@@ -1,6 +1,9 @@
 package store
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // Elapsed returns the time between two instants that this process noted: the larger of what the
 // monotonic and the wall clock show. The monotonic clock stands still while the machine is
@@ -9,7 +12,11 @@ import "time"
 // Use it where an underestimate breaks a promise, such as for the age of a proof or the time since a lease was renewed.
 // Where an overestimate would break one, such as for the expiration of a TTL, use the monotonic clock alone.
 func Elapsed(from, to time.Time) time.Duration {
-	return max(to.Sub(from), to.Round(0).Sub(from.Round(0)))
+	elapsed := to.Sub(from)
+	if elapsed.Abs() == math.MaxInt64 { // beyond the range of UnixNano
+		return elapsed
+	}
+	return max(elapsed, time.Duration(to.UnixNano()-from.UnixNano()))
 }
 
 // Age returns how old something from the instant at was at the instant asOf, as Elapsed counts. It

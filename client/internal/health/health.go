@@ -55,7 +55,7 @@ func (n *Node) Standing(need Need, at time.Time) Standing {
 func (n *Node) Assess(need Need, now time.Time) (r Rank, diverted, pingDue bool) {
 	n.mu.Lock()
 	defer n.unlock()
-	r = rank(&n.record, need, now).Rank
+	r = n.rankFor(&need, now)
 	penaltyOver := r == Suspect && !now.Before(later(n.penaltyEnd(need.Class), n.large.retryAt))
 	return r, n.circuit.diverts(now), n.mayBeBack(now) || penaltyOver
 }

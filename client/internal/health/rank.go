@@ -60,25 +60,20 @@ func (s Standing) Able() bool { return s.Current && s.Rank < Unable }
 // rank is the one rule by which the client compares the health of nodes. It reads no clock and changes nothing.
 func rank(r *record, need Need, now time.Time) Standing {
 	leads, own := r.name == need.Leader, r.name == need.Own
-	if !r.silentAt.IsZero() {
+	s := Standing{Rank: r.rankFor(&need, now)}
+	switch {
+	case s.Rank == Silent:
 		return Standing{Silent, within(evidenceFor, r.pingFailedAt, now), leads || own}
-	}
-	if leads { // however busy it is, the other members would only redirect to it
+	case leads:
 		return Standing{Good, true, true}
+	case s.Rank == Unable:
+		return Standing{Rank: Unable, Current: true}
 	}
-	majority, evidence := need.Class&Majority != 0, r.respondedAt
-	unable := !own && (r.report.NotServing[need.Group] || majority && r.report.NoMajority[need.Group])
+	majority, unable, evidence := need.Class&Majority != 0, r.reportedUnable(&need), r.respondedAt
 	if unable || majority || need.Reported {
 		evidence = r.reportedAt
 	}
-	recent := within(evidenceFor, evidence, now)
-	if recent && unable {
-		return Standing{Rank: Unable, Current: true}
-	}
-	s := Standing{Current: recent && !evidence.Before(need.Since)}
-	if r.respondedAt.Before(r.penaltyEnd(need.Class)) || (need.Class&Binds != 0 && r.large.doubted) {
-		s.Rank = Suspect
-	}
+	s.Current = within(evidenceFor, evidence, now) && !evidence.Before(need.Since)
 	switch {
 	case s.Current || own:
 		s.Ready = true
@@ -90,6 +85,29 @@ func rank(r *record, need Need, now time.Time) Standing {
 		s.Ready = !overdue && within(presumedFor, r.reachedAt, now)
 	}
 	return s
+}
+
+// rankFor returns the rank alone, which is all that the order of a call's nodes needs.
+func (r *record) rankFor(need *Need, now time.Time) Rank {
+	switch {
+	case !r.silentAt.IsZero():
+		return Silent
+	case r.name == need.Leader: // however busy it is, the other members would only redirect to it
+		return Good
+	case r.reportedUnable(need) && within(evidenceFor, r.reportedAt, now):
+		return Unable
+	case r.penalized(need.Class), need.Class&Binds != 0 && r.large.doubted:
+		return Suspect
+	}
+	return Good
+}
+
+// reportedUnable reports whether the node's last report, however old, says that it does not meet the need.
+func (r *record) reportedUnable(need *Need) bool {
+	if r.name == need.Own {
+		return false
+	}
+	return r.report.NotServing[need.Group] || (need.Class&Majority != 0 && r.report.NoMajority[need.Group])
 }
 
 // within reports whether less than d has passed since t, including any time in which the machine was suspended.

@@ -68,6 +68,14 @@ func (r *record) penaltyEnd(class Class) time.Time {
 	return later(r.missed.until, r.failed[class].until)
 }
 
+// penalized reports whether the node has not responded since the end of its penalties for the class.
+func (r *record) penalized(class Class) bool {
+	if r.missed.until.IsZero() && r.failed[class].until.IsZero() {
+		return false
+	}
+	return r.respondedAt.Before(r.penaltyEnd(class))
+}
+
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a

@@ -142,8 +142,11 @@ func (r *Router) Order(out []string, need health.Need, nodes []string, first str
 		if i == 0 || at.compareNearness(preferred) < 0 {
 			preferred, skipped = at, p.Node
 		}
-		j, _ := slices.BinarySearchFunc(places, at, place.compare)
-		out, places = slices.Insert(out, j, node), slices.Insert(places, j, at)
+		out, places = append(out, node), append(places, at)
+		for j := i; j > 0 && at.compare(places[j-1]) <= 0; j-- { // a group has few members
+			out[j], out[j-1] = out[j-1], out[j]
+			places[j], places[j-1] = places[j-1], places[j]
+		}
 	}
 	if skipped != nil && preferred == places[0] {
 		skipped = nil

@@ -87,7 +87,13 @@ func (c *Context) Deadline() (time.Time, bool) {
 }
 
 // own returns the deadline without regard to the parent.
-func (c *Context) own() time.Time { return c.at.Add(time.Duration(c.soft.moved.Load())) }
+func (c *Context) own() time.Time {
+	moved := c.soft.moved.Load()
+	if moved == 0 { // nearly always, and each layer of a call asks
+		return c.at
+	}
+	return c.at.Add(time.Duration(moved))
+}
 
 // Done starts the timer.
 func (c *Context) Done() <-chan struct{} { return c.start().Done() }
