@@ -28,38 +28,37 @@ func (p pinned) newCall(kind call.Kind, name, keyspace, key string) *call.Call {
 	return p.c.newCall(kind, name, ks, store.GroupID{Shard: ks.Shard(key)})
 }
 
-func (p pinned) read(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.Query, s *Session, wait time.Duration) (page store.Page, err error) {
-	defer func() { err = p.explain("get", ks, err) }()
+func (p pinned) read(ctx context.Context, g *groupRead, s *Session) (err error) {
+	defer func() { err = p.explain("get", g.keyspace.Name, err) }()
 	var tok []byte
-	if isResumable(ks, q) { // the entries of the other groups must not be shortened
-		tok, err = s.encodeFor(group)
+	if g.isResumable() { // the entries of the other groups must not be shortened
+		tok, err = s.encodeFor(g.group)
 	} else {
 		tok, err = p.c.wholeToken(ctx, s)
 	}
 	if err != nil {
-		return page, p.c.forCaller(ctx, err)
+		return p.c.forCaller(ctx, err)
 	}
-	r, response := protocol.ToQuery(q), new(kvpb.ReadResponse)
-	r.Keyspace, r.KeyspaceId, r.Shard = ks.Name, group.Keyspace, group.Shard
-	r.Token, r.SessionWaitNs = tok, int64(wait)
-	k := p.newCall(call.EntryRead, opOf(q), ks.Name, q.Key)
+	q, r, response := &g.query, protocol.ToQuery(g.query), new(kvpb.ReadResponse)
+	r.Keyspace, r.KeyspaceId, r.Shard = g.keyspace.Name, g.group.Keyspace, g.group.Shard
+	r.Token, r.SessionWaitNs = tok, int64(g.wait)
+	k := p.newCall(call.EntryRead, opOf(*q), g.keyspace.Name, q.Key)
 	k.Request, k.Response = r, response
 	k.Level = q.Level
-	k.Work = p.c.caller.Sizes.OfRead(ks.Name, &q)
+	k.Work = p.c.caller.Sizes.OfRead(g.keyspace.Name, q)
 	k.Decode = func() (_ int, err error) {
-		page, err = protocol.FromPage(response)
+		g.page, err = protocol.FromPage(response)
 		s.noteError(err)
 		if err == nil {
 			err = s.merge(response.GetToken(), tok)
 		}
-		return admission.SizeOf(&page), err
+		return admission.SizeOf(&g.page), err
 	}
-	err = k.Run(ctx)
-	return page, err
+	return k.Run(ctx)
 }
 
 func (p pinned) write(ctx context.Context, ks shard.Keyspace, group store.GroupID, c store.Command, s *Session, wait time.Duration) (result store.Result, err error) {
-	defer func() { err = p.explain(c.Name(), ks, err) }()
+	defer func() { err = p.explain(c.Name(), ks.Name, err) }()
 	tok, err := p.c.wholeToken(ctx, s)
 	if err != nil {
 		return result, p.c.forCaller(ctx, err)
@@ -96,13 +95,13 @@ func (p pinned) watch(life, ctx context.Context, ks shard.Keyspace, r *kvpb.Watc
 		return came, err
 	}
 	err = k.Run(ctx)
-	return stream, p.c.cfg.At, p.explain("watch", ks, err)
+	return stream, p.c.cfg.At, p.explain("watch", ks.Name, err)
 }
 
 // explain adds the operation, the node and the keyspace to an error that lacks them.
-func (p pinned) explain(op string, ks shard.Keyspace, err error) error {
+func (p pinned) explain(op, keyspace string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return store.AsError(err).WithCall(op, ks.Name, store.GroupID{}, p.c.cfg.At)
+	return store.AsError(err).WithCall(op, keyspace, store.GroupID{}, p.c.cfg.At)
 }
