@@ -21,6 +21,7 @@
 //
 //	frontends   the servers for health and metrics, the page, the HTTP API and the Redis protocol
 //	admin       the handlers of the admin API
+//	migration   moves a keyspace to other groups, or to another mode
 //	quota       the sizes of keyspaces, compared with their quotas
 //	sessions    dependencies of sessions between groups
 //	placement   changes the members and the leaders of groups; balances the cluster; drains the node

@@ -86,7 +86,7 @@ func TestNameOfADeletedKeyspaceHasNoID(t *testing.T) {
 // A hint that names a flag of a request or a setting of the client must be a Hint.
 func TestNoPlainHintNamesAnOption(t *testing.T) {
 	flag := regexp.MustCompile(`--(level|timeout|at|context|blind|session|conflict|durability|mode|groups|replicas|w|ttl|lease)\b|client\.Config\.`)
-	for _, dir := range []string{"store", "store/ap", "store/ap/internal/replication", "store/ap/internal/state", "store/ap/internal/tracker", "store/ap/internal/watch", "store/cp", "store/cp/internal/kvstate", "store/cp/internal/raftgroup", "store/cp/internal/raftlog", "client", "client/internal/route", "client/internal/transport", "client/internal/sequence", "internal/server/node/internal/catalog", "internal/server/rpc", "internal/protocol/token", "internal/frontend/gateway"} {
+	for _, dir := range []string{"store", "store/ap", "store/ap/internal/replication", "store/ap/internal/state", "store/ap/internal/tracker", "store/ap/internal/watch", "store/cp", "store/cp/internal/kvstate", "store/cp/internal/raftgroup", "store/cp/internal/raftlog", "client", "client/internal/call", "client/internal/route", "client/internal/transport", "client/internal/sequence", "internal/server/node/internal/catalog", "internal/server/rpc", "internal/protocol/token", "internal/frontend/gateway"} {
 		files, err := filepath.Glob(filepath.Join("../../..", dir, "*.go"))
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: %d files, %v", dir, len(files), err)
