@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -40,29 +39,44 @@ func (c Command) Check() error {
 
 // checkOnly returns an error for a field that the operation does not use, because the caller
 // expects an effect from it.
-func (c Command) checkOnly() error {
-	only := func(field string, set, may bool) error {
-		if set && !may {
-			return &Error{Code: Invalid, Msg: fmt.Sprintf("a %v has no %s", c.Op, field)}
-		}
-		return nil
+func (c *Command) checkOnly() error {
+	if field := c.unusedField(); field != "" {
+		return &Error{Code: Invalid, Msg: fmt.Sprintf("a %v has no %s", c.Op, field)}
 	}
-	keyed := c.Op == Put || c.Op == Delete || c.Op == Increment || c.Op == SetTTL || c.Op == RemoveTTL
-	return cmp.Or(
-		only("delta", c.Delta != 0, c.Op == Increment),
-		only("TTL", c.TTL != 0, c.Op == Put || c.Op == Increment || c.Op == SetTTL || c.Op == Grant),
-		only("keep-ttl", c.KeepTTL, c.Op == Put || c.Op == Increment),
-		only("expiry time to inherit", c.InheritExpiry, c.Op == Put && c.Field == ""),
-		only("lease", c.Lease != 0, c.Op == Put || c.Op == KeepAlive || c.Op == Revoke),
-		only("queue", c.Enqueue, c.Op == Put),
-		only("txn", c.Txn != nil, c.Op == Transact || c.Op == DeletePrefix),
-		only("prefix", c.Prefix != "", c.Op == DeletePrefix),
-		only("key of its own", c.Key != "", keyed || c.Op == Get),
-		only("condition of its own", c.If.Kind != Always, keyed),
-		only("value", c.Op != Put && len(c.Value) > 0, false),
-		only("member or field", c.Field != "", c.Op == Put || c.Op == Delete),
-		c.If.check(),
-	)
+	return c.If.check()
+}
+
+// unusedField returns the first field that is set although the operation does not use it, or "".
+func (c *Command) unusedField() string {
+	put := c.Op == Put
+	keyed := put || c.Op == Delete || c.Op == Increment || c.Op == SetTTL || c.Op == RemoveTTL
+	switch {
+	case c.Delta != 0 && c.Op != Increment:
+		return "delta"
+	case c.TTL != 0 && !put && c.Op != Increment && c.Op != SetTTL && c.Op != Grant:
+		return "TTL"
+	case c.KeepTTL && !put && c.Op != Increment:
+		return "keep-ttl"
+	case c.InheritExpiry && (!put || c.Field != ""):
+		return "expiry time to inherit"
+	case c.Lease != 0 && !put && c.Op != KeepAlive && c.Op != Revoke:
+		return "lease"
+	case c.Enqueue && !put:
+		return "queue"
+	case c.Txn != nil && c.Op != Transact && c.Op != DeletePrefix:
+		return "txn"
+	case c.Prefix != "" && c.Op != DeletePrefix:
+		return "prefix"
+	case c.Key != "" && !keyed && c.Op != Get:
+		return "key of its own"
+	case c.If.Kind != Always && !keyed:
+		return "condition of its own"
+	case len(c.Value) > 0 && !put:
+		return "value"
+	case c.Field != "" && !put && c.Op != Delete:
+		return "member or field"
+	}
+	return ""
 }
 
 // checkKey checks a command on one key.

@@ -148,7 +148,7 @@ type Topology struct {
 
 // ByName returns the node with the name.
 func (t Topology) ByName(node string) (Node, bool) {
-	return find(t.Nodes, func(n Node) bool { return n.Name == node })
+	return find(t.Nodes, func(n *Node) bool { return n.Name == node })
 }
 
 // Zones returns the zones of the nodes, in order.
@@ -164,17 +164,20 @@ func (t Topology) Zones() (zones []string) {
 
 // Keyspace returns the keyspace that currently has the name.
 func (t Topology) Keyspace(name string) (Keyspace, bool) {
-	return find(t.Keyspaces, func(k Keyspace) bool { return k.Name == name })
+	return find(t.Keyspaces, func(k *Keyspace) bool { return k.Name == name })
 }
 
 // KeyspaceByID returns the keyspace with the ID.
 func (t Topology) KeyspaceByID(id uint64) (Keyspace, bool) {
-	return find(t.Keyspaces, func(k Keyspace) bool { return k.ID == id })
+	return find(t.Keyspaces, func(k *Keyspace) bool { return k.ID == id })
 }
 
-func find[T any](list []T, match func(T) bool) (T, bool) {
-	if i := slices.IndexFunc(list, match); i >= 0 {
-		return list[i], true
+// find returns the first element that matches. Unlike slices.IndexFunc, it does not copy the others.
+func find[T any](list []T, match func(*T) bool) (T, bool) {
+	for i := range list {
+		if match(&list[i]) {
+			return list[i], true
+		}
 	}
 	var none T
 	return none, false

@@ -166,6 +166,11 @@ func (r *reader) uint64() uint64 { return binary.BigEndian.Uint64(r.take(8)) }
 
 // uvarint reads a number in its shortest form and refuses others.
 func (r *reader) uvarint() uint64 {
+	if len(r.b) > 0 && r.b[0] < 0x80 && r.err == nil { // most numbers have one byte
+		v := r.b[0]
+		r.b = r.b[1:]
+		return uint64(v)
+	}
 	v, n := binary.Uvarint(r.b)
 	r.check(n > 0 && (n == 1 || r.b[n-1] != 0), "a number is not a shortest uvarint")
 	if r.err != nil {

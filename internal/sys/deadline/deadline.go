@@ -79,11 +79,15 @@ func (c *Context) start() *timed {
 
 // Deadline returns the deadline of the context.
 func (c *Context) Deadline() (time.Time, bool) {
-	at := c.own()
-	if earlier, ok := c.Context.Deadline(); ok && (at.IsZero() || earlier.Before(at)) {
-		at = earlier
+	earlier, ok := c.Context.Deadline()
+	if c.at.IsZero() {
+		return earlier, ok
 	}
-	return at, !at.IsZero()
+	at := c.own()
+	if ok && earlier.Before(at) {
+		return earlier, true
+	}
+	return at, true
 }
 
 // own returns the deadline without regard to the parent.
