@@ -61,16 +61,18 @@ func (l *Local) RoundTrip(ctx context.Context, x *Exchange) error {
 	came := make(chan *protocol.ReadAnswer, 1)
 	l.run(func() { came <- l.node.Read(limited, r) }) // the disk may hang
 	for x.Wait.Err == nil {
-		due := deadline.With(parent, x.Wait.Due(ctx))
+		var due <-chan time.Time // a timer costs less than a context with a deadline
+		if at := x.Wait.Due(ctx); !at.IsZero() {
+			due = time.After(time.Until(at))
+		}
 		select {
 		case x.Response = <-came:
-			due.Free()
 			x.Reach = Answered
 			return nil
-		case <-due.Done():
-			due.Free()
-			x.Wait.Err = x.Wait.Check(ctx)
+		case <-due:
+		case <-parent.Done():
 		}
+		x.Wait.Err = x.Wait.Check(ctx)
 	}
 	x.Request, x.Reach = proto.Clone(r), Unanswered // the read still uses r
 	return protocol.FromStatus(x.Wait.Err)
