@@ -172,3 +172,37 @@ func TestOnlyReachableReplicaBehindAWrongMTUServesSmallWrites(t *testing.T) {
 		}
 	})
 }
+
+func TestLargePingsDelayNoWriteOnHealthyLinks(t *testing.T) {
+	const roundTrip = 100 * time.Millisecond
+	withMTUCluster(t, func(m *mtuCluster) {
+		t := m.t
+		m.distances = nil
+		for _, far := range shard.Without(m.Nodes(), []string{m.entry}) {
+			m.distances = append(m.distances, link.Rule{From: m.entry, To: far, Delay: roundTrip})
+		}
+		m.setRules()
+		carts, closeClient := m.open(m.entry)
+		defer closeClient()
+		put := func(timeout time.Duration) time.Duration {
+			began := time.Now()
+			_, err := carts.Put(t.Context(), "k", nil, client.WithTimeout(timeout))
+			m.must(err)
+			return time.Since(began)
+		}
+		for i := range 30 {
+			time.Sleep(time.Second)
+			if took := put(5 * time.Second); i >= 5 && took > roundTrip*3/2 {
+				t.Errorf("the steady put %d took %v", i, took)
+			}
+		}
+		for range 3 { // reads keep the node ready, but the proof expires
+			for range 12 {
+				time.Sleep(time.Second)
+				_, err := carts.Get(t.Context(), "k")
+				m.must(err)
+			}
+			put(roundTrip * 18 / 10)
+		}
+	})
+}

@@ -13,7 +13,7 @@ func TestFailoverDoesNotDependOnEarlierSlowness(t *testing.T) {
 		"none": func(*testing.T, slowCluster) {},
 		"disk pause": func(_ *testing.T, c slowCluster) {
 			c.slowDisks(0b111, 2*time.Second)
-			time.AfterFunc(time.Second, func() { c.slowDisks(0, 0) })
+			time.AfterFunc(2*time.Second, func() { c.slowDisks(0, 0) })
 			c.put("k", "v")
 		},
 		"narrow link": func(t *testing.T, c slowCluster) {

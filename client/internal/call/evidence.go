@@ -101,7 +101,7 @@ func (k *Call) askWithEvidence(ctx context.Context, need health.Need) error {
 		return k.ask(ctx)
 	}
 	n, discovery := k.permit.Node, k.Caller.Discovery
-	if k.needsLargePing(need) {
+	if k.needsLargePing(ctx, need) {
 		if err := k.awaitLargePing(ctx); err != nil {
 			return err
 		}
@@ -134,8 +134,9 @@ func (k *Call) askWithEvidence(ctx context.Context, need health.Need) error {
 
 // needsLargePing reports whether an ap write must wait until a large ping has passed, because a link with a wrong MTU
 // would leave its outcome unknown. An application's client checks that only after a failure. A node checks it for all
-// writes that it forwards, because a small one can be stuck behind the large message of any other caller.
-func (k *Call) needsLargePing(need health.Need) bool {
+// writes that it forwards, because a small one can be stuck behind the large message of any other caller. It renews
+// that proof in the background, and a write goes without one if it has no time for the ping.
+func (k *Call) needsLargePing(ctx context.Context, need health.Need) bool {
 	if k.Kind.repeats != atSameNode {
 		return false
 	}
@@ -143,7 +144,12 @@ func (k *Call) needsLargePing(need health.Need) bool {
 	if evidence.Doubted {
 		return need.Class&health.Large != 0
 	}
-	return k.Caller.Local != nil && !evidence.Proven
+	if k.Caller.Local == nil || !evidence.PingDue {
+		return false
+	}
+	k.Caller.Discovery.PingLarge(k.Node)
+	end, limited := ctx.Deadline()
+	return !evidence.Proven && (!limited || end.Sub(k.began) > 2*health.ShortestAttempt(k.permit.Node.RoundTrip()))
 }
 
 // awaitLargePing waits for a large ping of the attempt's node, and gives the attempt its time again.

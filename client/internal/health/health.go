@@ -21,14 +21,13 @@ type Node struct {
 	record
 	circuit    circuit
 	pingPermit Permit
-
-	// LargePingTurn is held during a large ping for which calls wait.
-	LargePingTurn chan struct{}
+	// largePing is closed at the end of the large ping in progress. It is nil without one.
+	largePing chan struct{}
 }
 
 // New returns a node of which nothing is known. notify is called when the state of its circuit has changed.
 func New(name string, near bool, b Breaker, notify func(from, to circuitbreaker.State)) *Node {
-	n := &Node{notify: notify, record: record{name: name, near: near}, LargePingTurn: make(chan struct{}, 1)}
+	n := &Node{notify: notify, record: record{name: name, near: near}}
 	n.circuit.init(b)
 	return n
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -15,66 +16,61 @@ import (
 // padding makes a ping and its response larger than a packet on Ethernet. It is never written.
 var padding = make([]byte, 2<<10)
 
-// ProveLarge returns nil if a large ping has recently passed the link to a node, and sends one otherwise. Concurrent
-// callers share it.
+// ProveLarge waits for a large ping of a node, and returns nil if it has passed.
 func (d *Discovery) ProveLarge(ctx context.Context, node string) error {
-	n, asked := d.router.Node(node), time.Now()
-	stop := deadline.ExtendWhile(ctx, d.pool.Delays)
-	acquired := deadline.Acquire(ctx, n.LargePingTurn)
-	stop()
-	if !acquired {
-		return noLargeResponse(node, context.Cause(ctx))
+	defer deadline.ExtendWhile(ctx, d.pool.Delays)()
+	select {
+	case <-d.PingLarge(node):
+	case <-ctx.Done():
 	}
-	defer func() { <-n.LargePingTurn }()
-	switch evidence := n.LargeEvidence(); {
-	case evidence.Proven:
+	if d.router.Node(node).LargeEvidence().Proven {
 		return nil
-	case evidence.FailedAt.After(asked):
-		return noLargeResponse(node, nil)
 	}
-	return d.pingLarge(ctx, node)
+	return &store.Error{
+		Code: store.Unavailable, Node: node, Cause: context.Cause(ctx), Msg: node + " did not respond to a large ping, so the write was not sent",
+		Try: "again, or check the network with kvctl doctor",
+	}
 }
 
-// retryLarge sends a large ping to a doubted node in the background, if one is due.
+// retryLarge sends a large ping to a doubted node, if one is due.
 func (d *Discovery) retryLarge(node string) {
-	if !d.router.Node(node).ClaimLargePing() {
-		return
+	if evidence := d.router.Node(node).LargeEvidence(); evidence.Doubted && evidence.PingDue {
+		d.PingLarge(node)
 	}
-	d.tasks.TryGo(func() {
-		ctx, cancel := deadline.WithSoft(d.tasks.Context(), protocol.DialTimeout)
-		defer cancel()
-		_ = d.pingLarge(ctx, node) // the node's record has the result
-	})
 }
 
-// pingLarge sends a large ping, and records the result. The ping stalls its connection if it is dropped, so that of
-// a doubted node avoids the connection of small calls.
-func (d *Discovery) pingLarge(ctx context.Context, node string) error {
+// PingLarge sends a large ping in the background, unless one is in progress. The channel is closed when it has ended. The
+// ping has its own timeout, so a caller who has little time makes no link look bad.
+func (d *Discovery) PingLarge(node string) <-chan struct{} {
 	n := d.router.Node(node)
+	ended, mine := n.BeginLargePing()
+	if mine && !d.tasks.TryGo(func() { n.EndLargePing(d.sendLargePing(node)) }) {
+		n.EndLargePing(time.Time{}, health.None)
+	}
+	return ended
+}
+
+// sendLargePing returns when the ping was sent, and its result. It stalls its connection if it is dropped, so that of a
+// doubted node avoids the connection of small calls.
+func (d *Discovery) sendLargePing(node string) (began time.Time, _ health.Verdict) {
+	ctx, cancel := deadline.WithSoft(d.tasks.Context(), protocol.DialTimeout)
+	defer cancel()
 	cc, err := d.pool.Ready(ctx, transport.Endpoint{Node: node})
 	if err != nil {
-		return err
+		return began, health.None
 	}
 	send := cc.Unary
-	if n.LargeEvidence().Doubted {
+	if d.router.Node(node).LargeEvidence().Doubted {
 		send = cc.UnaryOnBulk
 	}
 	request := &kvpb.TopologyRequest{Known: protocol.TopologyDigest(d.router.Topology()), Padding: padding}
-	began := time.Now()
+	began = time.Now()
 	_, err = send(ctx, kvpb.KV_Topology_FullMethodName, request, new(kvpb.TopologyResponse))
-	if errors.Is(ctx.Err(), context.Canceled) || (err != nil && !store.AsError(transport.AsRead(err)).Retryable()) {
-		return transport.AsRead(err) // it says nothing about the link
+	switch {
+	case err == nil:
+		return began, health.Answered
+	case errors.Is(ctx.Err(), context.Canceled), !store.AsError(transport.AsRead(err)).Retryable():
+		return began, health.None
 	}
-	n.NoteLargePing(began, err == nil)
-	if err != nil {
-		return noLargeResponse(node, err)
-	}
-	return nil
-}
-
-func noLargeResponse(node string, cause error) error {
-	return &store.Error{
-		Code: store.Unavailable, Node: node, Cause: cause, Msg: node + " did not respond to a large ping, so the write was not sent",
-		Try: "again, or check the network with kvctl doctor",
-	}
+	return began, health.TimedOut
 }
