@@ -42,7 +42,7 @@ type backupNodes struct {
 
 func (c *Client) newBackupNodes(ctx context.Context, op string) (*backupNodes, error) {
 	if c.cfg.At != "" {
-		return nil, &store.Error{Code: store.Unsupported, Msg: "a backup needs direct connections, and cannot be forwarded by an entry node", Try: "a client without At"}
+		return nil, &store.Error{Code: store.Unsupported, Msg: "a backup needs direct connections, and cannot be routed by an entry node", Try: "a client without At"}
 	}
 	_, err := c.Topology(ctx)
 	return &backupNodes{c: c, op: op, failed: make(map[string]time.Time)}, err

@@ -148,7 +148,7 @@ func (k *Keyspace) Restore(ctx context.Context, in io.ReadSeeker, opts ...Option
 // cluster it is in.
 func (k *Keyspace) savable(ctx context.Context) (ks shard.Keyspace, cluster string, err error) {
 	if k.c.cfg.At != "" {
-		return ks, "", &store.Error{Code: store.Unsupported, Msg: "a snapshot needs direct connections, and cannot be forwarded by an entry node", Try: "a client without At"}
+		return ks, "", &store.Error{Code: store.Unsupported, Msg: "a snapshot needs direct connections, and cannot be routed by an entry node", Try: "a client without At"}
 	}
 	if ks, err = k.c.lookUp(ctx, k.name); err != nil {
 		return ks, "", err

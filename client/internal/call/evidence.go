@@ -134,7 +134,7 @@ func (k *Call) askWithEvidence(ctx context.Context, need health.Need) error {
 
 // needsLargePing reports whether an ap write must wait until a large ping has passed, because a link with a wrong MTU
 // would leave its outcome unknown. An application's client checks that only after a failure. A node checks it for all
-// writes that it forwards, because a small one can be stuck behind the large message of any other caller. It renews
+// writes that it routes, because a small one can be stuck behind the large message of any other caller. It renews
 // that proof in the background, and a write goes without one if it has no time for the ping.
 func (k *Call) needsLargePing(ctx context.Context, need health.Need) bool {
 	if k.Kind.repeats != atSameNode {

@@ -2,10 +2,10 @@
 // encodes the answer.
 //
 // KV serves clients that know the topology: a read or a write is done by this node's own replica,
-// and never forwarded. Peer carries the messages between the replicas of a group, as opaque bytes:
+// and never routed on. Peer carries the messages between the replicas of a group, as opaque bytes:
 // streams over gRPC, and calls over connections of their own (ServeCalls). Admin manages the node.
 // The standard health service reports whether the node is ready, and reflection describes all services.
-// Front, which forwards requests through the node's own client, is in package gateway.
+// Front, which routes requests through the node's own client, is in package gateway.
 //
 // Reads and writes arrive as unary calls, or many at a time on one stream. Their errors are in the
 // response, because a failed write may also return what it has seen, and so are those of watches.

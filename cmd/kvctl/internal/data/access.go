@@ -60,7 +60,7 @@ const patience = 2 * time.Second
 // description of --timeout.
 func (d *access) flags(cmd *cobra.Command, timeout time.Duration, meaning string) {
 	f := cmd.Flags()
-	f.StringVar(&d.at, "at", "", "connect to this node, which forwards requests to others if necessary")
+	f.StringVar(&d.at, "at", "", "connect to this node, which routes requests to others if necessary")
 	f.StringVar(&d.session, "session", "", "file that keeps the session between commands")
 	f.DurationVar(&d.timeout, "timeout", timeout, meaning)
 	d.flagGiven = f.Changed
@@ -104,7 +104,8 @@ func (d *access) enter(ctx context.Context, keyspace string, do func(*client.Cli
 		if err != nil {
 			return err
 		}
-		if err = do(c, c.Keyspace(keyspace), opts); errors.Is(err, store.NoSuchKeyspace) && !d.ui.WantsJSON() {
+		err = do(c, c.Keyspace(keyspace), opts)
+		if errors.Is(err, store.NoSuchKeyspace) && !d.ui.WantsJSON() {
 			d.noteKeyspaces(keyspace)
 		} else if d.file != nil && d.session == "" && (errors.Is(err, store.SessionUnreachable) || errors.Is(err, store.WritesLost) || errors.Is(err, store.TokenMismatch)) {
 			d.ui.Progress("or try: new-session; the commands of this shell share one session")
@@ -136,7 +137,8 @@ func (d *access) options(c *client.Client) (opts []client.Option, err error) {
 	if d.timeout > 0 && (d.timeout != patience || d.flagGiven("timeout")) {
 		opts = append(opts, client.WithTimeout(d.timeout))
 	}
-	if d.file = d.target.Session; d.session != "" {
+	d.file = d.target.Session
+	if d.session != "" {
 		d.file, err = target.OpenSession(d.session)
 	} else if l, _ := store.ParseLevel(d.level); d.file == nil && (l == store.Causal || l == store.ReadYourWrites || l == store.Monotonic) {
 		d.ui.Progress("warning: level %s has no effect without a session; add --session FILE to this command and the earlier ones", l)
