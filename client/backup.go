@@ -162,7 +162,8 @@ func describeBackup(m *logpb.BackupManifest, size int64) (Backup, error) {
 func savedConfig(k *logpb.BackupKeyspace) (KeyspaceConfig, error) {
 	cfg := KeyspaceConfig{Name: k.GetName(), Groups: k.GetGroups(), Replicas: k.GetReplicas(), LeaderZone: k.GetLeaderZone(), Quota: k.GetQuotaBytes()}
 	var errs [4]error
-	if cfg.Mode, errs[0] = store.ParseMode(k.GetMode()); cfg.Mode == store.AP {
+	cfg.Mode, errs[0] = store.ParseMode(k.GetMode())
+	if cfg.Mode == store.AP {
 		cfg.Policy, errs[1] = store.ParsePolicy(k.GetConflict())
 		cfg.W, errs[2] = store.ParseW(k.GetW())
 		cfg.Durability, errs[3] = store.ParseDurability(k.GetDurability())
@@ -282,7 +283,8 @@ func (s *backupSaver) saveKeyspace(ctx context.Context, k *logpb.BackupKeyspace)
 // inGroupError adds to an error of the cluster which group was not saved or restored.
 func inGroupError(err error, keyspace string, shard uint32, verb string) error {
 	e := storeerr.Copy(err)
-	if e.Keyspace = keyspace; e.Retryable() {
+	e.Keyspace = keyspace
+	if e.Retryable() {
 		e.Msg, e.Try = fmt.Sprintf("group %d of %s was not %s: %s", shard, keyspace, verb, e.Msg), "kvctl cluster status"
 	}
 	return e

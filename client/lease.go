@@ -224,7 +224,8 @@ func (k *Keyspace) Leases(ctx context.Context, opts ...Option) iter.Seq2[LeaseIt
 					return
 				}
 				for _, l := range page.Leases {
-					if yielded = true; !yield(LeaseItem{Group: page.Proof.Group, Lease: l}, nil) {
+					yielded = true
+					if !yield(LeaseItem{Group: page.Proof.Group, Lease: l}, nil) {
 						return
 					}
 				}

@@ -364,7 +364,8 @@ func (s *queuePlace) await(ctx context.Context, at standing) error {
 	defer context.AfterFunc(s.life, cancel)()
 	for wait := time.Duration(0); ; {
 		var err error
-		if at, err = s.advance(ctx, at); err == nil && at.ahead == "" {
+		at, err = s.advance(ctx, at)
+		if err == nil && at.ahead == "" {
 			return s.checkHeld()
 		}
 		if err == nil {
@@ -441,7 +442,8 @@ func (q queue) each(ctx context.Context, query store.Query, f func(store.Item)) 
 				f(item)
 			}
 		}
-		if query.Page = page.Next; query.Page == "" {
+		query.Page = page.Next
+		if query.Page == "" {
 			return page.Revision, nil
 		}
 	}

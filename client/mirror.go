@@ -365,7 +365,8 @@ func (m *Mirror) apply(n uint32, change Change) error {
 		return err
 	}
 	for key, item := range after {
-		if g.items[key] = item; !item.Found {
+		g.items[key] = item
+		if !item.Found {
 			delete(g.items, key)
 		}
 	}

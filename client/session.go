@@ -169,7 +169,8 @@ func (s *Session) fold(t shard.Topology, a answer, into func(*token.Token, store
 	if s.tok.Cluster == "" {
 		s.tok.Cluster, s.tok.Epoch = t.Cluster, t.Epoch
 	}
-	if others.Entries = others.Entries.Beyond(s.compaction.dropped); a.resumable {
+	others.Entries = others.Entries.Beyond(s.compaction.dropped)
+	if a.resumable {
 		s.tok.LearnUnread(a.group, others)
 	} else {
 		s.tok.Learn(a.group, others)

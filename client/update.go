@@ -52,7 +52,8 @@ func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]
 	var release func() // of its turn
 	for conflicts := 0; ; conflicts++ {
 		if id := (turnKey{k.name, key}); release == nil && (conflicts > 0 || k.c.turns.contended(id)) {
-			if release = k.awaitTurn(ctx, id); release != nil {
+			release = k.awaitTurn(ctx, id)
+			if release != nil {
 				defer release()
 			}
 		}
@@ -255,7 +256,8 @@ func (ts *turns) take(ctx context.Context, key turnKey) (release func()) {
 func (ts *turns) leave(key turnKey, t *turn) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	if t.users--; t.users == 0 {
+	t.users--
+	if t.users == 0 {
 		delete(ts.byKey, key)
 	}
 }

@@ -103,7 +103,8 @@ func parseLinks(row []byte) (links []Link, rest []byte, size int, err error) {
 		}
 		links[i], end, size = l, l.At+l.Size, size+l.Size
 	}
-	if size += len(rest); err != nil || end > size {
+	size += len(rest)
+	if err != nil || end > size {
 		return nil, nil, 0, errBadLinks
 	}
 	return links, rest, size, nil

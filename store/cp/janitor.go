@@ -113,7 +113,8 @@ func (j *janitor) recordExtensions(ctx context.Context) {
 		for id := range j.extended.Range {
 			j.extended.Delete(id)
 			done := j.proposer.enqueue(&logpb.Command{Op: logpb.Command_OP_KEEP_ALIVE, Lease: id.(uint64), Extendable: true})
-			if count++; count%expireBatch == 1 && done != nil {
+			count++
+			if count%expireBatch == 1 && done != nil {
 				succeeds(ctx, done) // waits, so that these commands do not fill the queue
 			}
 		}

@@ -352,7 +352,8 @@ func (r *Replica) withRevision(ctx context.Context, revision uint64, unborn erro
 		if err != nil {
 			return err
 		}
-		if v = latest.View; v.Revision < revision {
+		v = latest.View
+		if v.Revision < revision {
 			v.Close()
 			return unborn
 		}

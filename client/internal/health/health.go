@@ -117,7 +117,8 @@ func (p Permit) Done(v Verdict) {
 func (n *Node) BeginPing() (began time.Time, mine bool) {
 	n.mu.Lock()
 	defer n.unlock()
-	if mine = n.pingBegan.IsZero(); mine {
+	mine = n.pingBegan.IsZero()
+	if mine {
 		n.pingBegan, n.pingMet, n.pingPermit = time.Now(), false, Permit{}
 		// Calls may ask for many pings of a silent node. The circuit counts the first, and then one in each period.
 		if n.mayBeBack(n.pingBegan) || n.circuit.closed() && n.silentAt.IsZero() {

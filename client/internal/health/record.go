@@ -55,7 +55,8 @@ type penalty struct {
 // impose starts or prolongs the penalty. If grows is set, a failure soon after the last penalty doubles its length.
 func (p *penalty) impose(now time.Time, grows bool) {
 	if grows && !now.Before(p.lapsedAt) {
-		if p.length = min(2*p.length, longestPenalty); !within(longestPenalty, p.lapsedAt, now) {
+		p.length = min(2*p.length, longestPenalty)
+		if !within(longestPenalty, p.lapsedAt, now) {
 			p.length = SuspectFor
 		}
 		p.lapsedAt = now.Add(p.length)

@@ -76,14 +76,16 @@ func (d *Discovery) canvass(nodes []string, need health.Need, mostHeadStart time
 			c.able = node
 			return c
 		case s.Rank == health.Unable:
-			if c.unable++; c.reachable == "" {
+			c.unable++
+			if c.reachable == "" {
 				c.reachable = node
 			}
 		case !s.Current && c.pending:
 			d.Ping(node)
 		case !s.Current:
 			c.pending = true
-			if c.headStart = min(d.router.HeadStart(node), mostHeadStart) - time.Since(d.startPing(node)); c.headStart > 0 {
+			c.headStart = min(d.router.HeadStart(node), mostHeadStart) - time.Since(d.startPing(node))
+			if c.headStart > 0 {
 				return c
 			}
 		}

@@ -87,7 +87,8 @@ func (r *Router) updateDistances() {
 	var least time.Duration // of the class
 	byRoundTrip := func(a, b *nodeState) int { return cmp.Compare(a.roundTrip, b.roundTrip) }
 	for _, p := range slices.SortedFunc(maps.Values(r.nodes), byRoundTrip) {
-		if least = cmp.Or(least, p.roundTrip); !equallyNear(least, p.roundTrip) {
+		least = cmp.Or(least, p.roundTrip)
+		if !equallyNear(least, p.roundTrip) {
 			class, least = class+1, p.roundTrip
 		}
 		p.distance = class

@@ -246,7 +246,8 @@ func (r *Router) FirstForLeader(group store.GroupID, members []string) (node str
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_, sought = r.searches[group]
-	if node = r.leaders[group]; node == "" && sought {
+	node = r.leaders[group]
+	if node == "" && sought {
 		node = r.nextCandidate(group, members)
 	}
 	return node, sought

@@ -160,7 +160,8 @@ func (cc *Conn) setWait(ctx context.Context, w *Wait, request proto.Message) (so
 	case *kvpb.ReadRequest:
 		r.WaitNs = w.nodeWait(ctx)
 	case *kvpb.WriteRequest:
-		if r.WaitNs = 0; soft {
+		r.WaitNs = 0
+		if soft {
 			r.WaitNs = w.nodeWait(ctx)
 		}
 	}

@@ -125,7 +125,8 @@ func (w *Wait) watched(ctx, call context.Context) (_ context.Context, end func()
 			if sleep.For(call, time.Until(at)) != nil {
 				return
 			}
-			if w.Err = w.Check(ctx); w.Err != nil {
+			w.Err = w.Check(ctx)
+			if w.Err != nil {
 				cancel()
 				return
 			}

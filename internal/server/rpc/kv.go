@@ -219,7 +219,8 @@ func (s *kv) prepare(ctx context.Context, at *place, c *store.Command) (deps tok
 // sealResult seals the context of a write's result, and returns the write's error, or its own.
 func (p *place) sealResult(key string, result *store.Result, err error) error {
 	sealed, sealErr := p.seal(token.OfKey(key), result.Context)
-	if result.Context = sealed; err == nil && sealErr != nil {
+	result.Context = sealed
+	if err == nil && sealErr != nil {
 		return &store.Error{Code: store.Unknown, Msg: "the response cannot be sealed", Cause: sealErr}
 	}
 	return err

@@ -151,7 +151,8 @@ func (p *place) resumeAfter(q *store.WatchQuery, since string) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if q.Since = t.For(p.group, store.Monotonic); q.Since == nil {
+	q.Since = t.For(p.group, store.Monotonic)
+	if q.Since == nil {
 		if p.keyspace.OriginID != 0 { // even a scan of an empty group has left an entry since
 			return 0, protocol.OldPosition()
 		}

@@ -134,7 +134,8 @@ func (c *caller) read(k *keyspace, key string, level store.Level) bool {
 		item, err := ks.Get(ctx, key, client.At(level))
 		a := history.AnswerOf(item.Proof, err)
 		if err == nil {
-			if a.Found = &item.Found; len(item.Value) > 0 {
+			a.Found = &item.Found
+			if len(item.Value) > 0 {
 				a.Value = "1"
 			}
 		}
@@ -164,7 +165,8 @@ func (c *caller) record(k *keyspace, call history.Call, send func(context.Contex
 	c.unfinished.Store(id, true)
 	defer c.unfinished.Delete(id)
 	a, err := send(ctx, c.client.Keyspace(k.Name))
-	if a.Group = (store.GroupID{Keyspace: k.ID, Shard: k.Shard(call.Key)}).String(); err != nil {
+	a.Group = (store.GroupID{Keyspace: k.ID, Shard: k.Shard(call.Key)}).String()
+	if err != nil {
 		a.Message = store.AsError(err).Detail()
 	}
 	c.rec.Complete(id, a)

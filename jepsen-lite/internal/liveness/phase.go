@@ -169,7 +169,8 @@ func (p *phase) run(ctx context.Context) error {
 	var permanent []fault
 	var crash []string
 	for _, f := range append(p.begin(true), p.faults...) {
-		if crash = append(crash, shard.Without(f.crash, crash)...); f.permanent {
+		crash = append(crash, shard.Without(f.crash, crash)...)
+		if f.permanent {
 			permanent = append(permanent, f)
 		}
 	}

@@ -73,7 +73,8 @@ func drawPlan(rng *rand.Rand, nodes []string, onlyCuts bool) *plan {
 		p.rates[i] = pick(rng, 0, 3, 10, 30.0)
 	}
 	for i, n := range rng.Perm(len(nodes)) {
-		if p.region[nodes[n]] = i; i >= len(regions) {
+		p.region[nodes[n]] = i
+		if i >= len(regions) {
 			p.region[nodes[n]] = rng.IntN(len(regions))
 		}
 	}
@@ -86,7 +87,8 @@ func drawPlan(rng *rand.Rand, nodes []string, onlyCuts bool) *plan {
 		f := pick(rng, p.faultsAround(rng, node)...)
 		f.node = node
 		f.permanent = i == 1 || i > 1 && rng.IntN(2) == 0
-		if f.action = link.Hole; !onlyCuts && rng.IntN(4) == 0 {
+		f.action = link.Hole
+		if !onlyCuts && rng.IntN(4) == 0 {
 			f.action = link.Reset
 		}
 		if !slices.ContainsFunc(p.faults, f.equal) {

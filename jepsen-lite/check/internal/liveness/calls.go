@@ -43,7 +43,8 @@ func (c *checker) checkCalls() *verdict.Violation {
 		if reason == "" || c.sessionExcuses(p, g, op) || c.restoreExcuses(op) || stallExcuses(p, g, op) {
 			continue
 		}
-		if c.owedCalls++; record.Served(op) {
+		c.owedCalls++
+		if record.Served(op) {
 			continue
 		}
 		ops := append(failed[place{p, op.Region}], op)

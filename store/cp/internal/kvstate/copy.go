@@ -96,7 +96,8 @@ func (e exportView) Changes(after uint64, yield func(uint64, *scan.Range, ...str
 		var cleared *scan.Range
 		keys := make([]string, len(c.Events))
 		for i, event := range c.Events {
-			if keys[i] = event.Key; event.Prefix {
+			keys[i] = event.Key
+			if event.Prefix {
 				cleared, err = e.clearedAt(c.Revision, event.Key)
 			}
 		}

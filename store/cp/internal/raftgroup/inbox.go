@@ -203,7 +203,8 @@ func (in *inbox) receiveSnapshot(rpc raft.RPC, args *raft.InstallSnapshotRequest
 	// led until now, its log stops growing.
 	resp, ok := in.appendFrom(args)
 	if !has && resp.Success {
-		if resp, ok = in.dropTail(args); resp.Success {
+		resp, ok = in.dropTail(args)
+		if resp.Success {
 			return in.installSnapshot(rpc, args.LastLogIndex)
 		}
 	}

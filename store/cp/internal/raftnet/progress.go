@@ -180,7 +180,8 @@ func (r *requestReader) begin(in *bufio.Reader) error {
 	r.inRequest, r.patience = true, stall.Patience{Least: maxSilence}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.open++; r.open == 1 {
+	r.open++
+	if r.open == 1 {
 		r.since, r.periods = time.Now(), 0
 	}
 	if !r.ticking {
@@ -254,7 +255,8 @@ func (r *requestReader) tick() {
 func (r *requestReader) due() (due report, delay time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ticking = r.open > 0; !r.ticking {
+	r.ticking = r.open > 0
+	if !r.ticking {
 		return 0, 0
 	}
 	if time.Since(r.since) >= reportPeriod {

@@ -58,7 +58,8 @@ func (t *Transport) sendSnapshot(id raft.ServerID, target raft.ServerAddress, ar
 	if stream, ok := data.(Stream); ok {
 		began := time.Now()
 		args.Size, err = stream.WriteTo(io.Discard)
-		if counting = time.Since(began); err != nil {
+		counting = time.Since(began)
+		if err != nil {
 			return counting, err
 		}
 	}
@@ -140,7 +141,8 @@ func (c *catchUps) appended(id raft.ServerID, args *raft.AppendEntriesRequest) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if m := c.members[id]; m != nil {
-		if m.index, m.heard = positionAfter(args).Index, time.Now(); m.index >= args.LeaderCommitIndex {
+		m.index, m.heard = positionAfter(args).Index, time.Now()
+		if m.index >= args.LeaderCommitIndex {
 			delete(c.members, id)
 		}
 	}
