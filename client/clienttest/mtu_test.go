@@ -72,13 +72,13 @@ func (m *mtuCluster) setRules(rules ...link.Rule) {
 }
 
 // open returns the keyspace of an application that calls the node at, or all nodes if at is empty.
-func (m *mtuCluster) open(at string) (_ *client.Keyspace, closeClient func() error) {
+func (m *mtuCluster) open(at string) (_ *client.Keyspace, closeClient func()) {
 	cfg, err := m.OutsideUnder(&m.clientLinks)
 	m.must(err)
 	cfg.At = at
 	c, err := client.Open(m.t.Context(), cfg)
 	m.must(err)
-	return c.Keyspace("carts"), c.Close
+	return c.Keyspace("carts"), func() { m.must(c.Close()) }
 }
 
 // putFor starts five puts per second, every second one of 4 KB. It returns how many have failed, and how many the
