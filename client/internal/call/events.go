@@ -22,7 +22,7 @@ type Events struct {
 	Rejected func(op *Operation, by Limit)
 }
 
-// Limit says who has rejected a call. The values are those of client.RejectionCause.
+// Limit names the cause of a rejection. The values are those of client.RejectionCause.
 type Limit string
 
 // The limits.

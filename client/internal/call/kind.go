@@ -15,7 +15,7 @@ type Kind struct {
 
 // The kinds of calls.
 var (
-	// LocalRead is served by any replica from what it has.
+	// LocalRead is an eventual read. Any replica serves it from its local state.
 	LocalRead = Kind{toNearest, anyNode, anywhere, whileBusy}
 	// SessionRead may wait at its replica for writes that another one has already.
 	SessionRead = Kind{toNearest, anyNode, anywhere, briefly}

@@ -40,7 +40,7 @@ func (d *Discovery) retryLarge(node string) {
 }
 
 // PingLarge sends a large ping in the background, unless one is in progress. The channel is closed when it has ended. The
-// ping has its own timeout, so a caller who has little time makes no link look bad.
+// ping has its own timeout, so a short deadline of a call does not mark a healthy link as doubted.
 func (d *Discovery) PingLarge(node string) <-chan struct{} {
 	n := d.router.Node(node)
 	ended, mine := n.BeginLargePing()
