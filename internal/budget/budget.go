@@ -229,7 +229,7 @@ func (a *Account) add(n int64) {
 }
 
 func (a *Account) slow() bool    { return time.Since(a.since) > a.budget.patience }
-func (a *Account) stalled() bool { return a.progress.Idle(a.since) > a.budget.patience }
+func (a *Account) stalled() bool { return a.progress.Left(a.since, a.budget.patience) < 0 }
 
 // makeRoom reports whether the account may take n more bytes. The first message of an account may exceed the share.
 func (a *Account) makeRoom(n int64) bool {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/dialkv/dialkv/internal/protocol/liveconn"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 )
 
 const (
@@ -35,7 +36,7 @@ const (
 const unused = 30 * time.Second
 
 // KeepaliveTimeout is how long the other end of a connection may take to answer a ping.
-const KeepaliveTimeout = liveconn.Timeout
+const KeepaliveTimeout = stall.Timeout
 
 // DialTimeout limits a dial with its handshakes. These take up to five round trips, each of which may wait in the
 // queue of a saturated link.

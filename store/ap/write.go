@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/hint"
@@ -19,9 +20,6 @@ import (
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
 	"github.com/dialkv/dialkv/store/ap/internal/state"
 )
-
-// slowStep is how long a write with a soft deadline waits for the next progress of a slow disk or link.
-const slowStep = 3 * time.Second
 
 // Write executes a put, a delete or an increment. First it waits until this replica covers c.After
 // and c.Context, so that the write is ordered after them at every replica. Then it waits until the
@@ -56,7 +54,7 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (store.Result, err
 		r.tracker.Acks.Awaited.Add(1)
 		defer r.tracker.Acks.Awaited.Add(-1)
 	}
-	stop := deadline.ExtendWhile(ctx, func(began time.Time) bool { return r.applier.Commits.Advancing(began, slowStep) })
+	stop := deadline.ExtendWhile(ctx, func(began time.Time) bool { return r.applier.Commits.Advancing(began, stall.Timeout) })
 	did, err := r.applier.Write(ctx, w)
 	stop()
 	if err != nil {
@@ -168,7 +166,7 @@ func (r *Replica) check(c store.Command) error {
 		return &store.Error{Code: store.Unsupported, Msg: "an ap keyspace has no " + c.Op.String() + ": it needs one order of all writes", Try: "a cp keyspace"}
 	case c.Lease != 0:
 		return noLease()
-	case c.KeepTTL || c.Op == store.Increment && c.TTL != 0:
+	case c.KeepTTL || (c.Op == store.Increment && c.TTL != 0):
 		return &store.Error{Code: store.Unsupported, Msg: "on an ap keyspace a TTL belongs to the value of one put: no write keeps it, and an increment has none", Try: "a cp keyspace"}
 	case c.If.Kind != store.Always:
 		return &store.Error{
@@ -194,7 +192,7 @@ func (r *Replica) check(c store.Command) error {
 func (r *Replica) replicated(ctx context.Context, op string, d causal.Dot, w store.W, result *store.Result) error {
 	began := time.Now()
 	if w != store.WLocal {
-		defer deadline.ExtendWhile(ctx, func(time.Time) bool { return r.spreading(d, w, began, slowStep) })()
+		defer deadline.ExtendWhile(ctx, func(time.Time) bool { return r.spreading(d, w, began, stall.Timeout) })()
 	}
 	for {
 		members := r.tracker.Current()
@@ -206,7 +204,7 @@ func (r *Replica) replicated(ctx context.Context, op string, d causal.Dot, w sto
 				result.Acked++
 			}
 		}
-		if result.Acked >= result.Wanted || mutant.M5 && w == store.WMajority {
+		if result.Acked >= result.Wanted || (mutant.M5 && w == store.WMajority) {
 			break
 		}
 		var cause error

@@ -3,6 +3,7 @@
 // A sender cannot see the bytes that wait in socket buffers or in a proxy, and its pings wait behind them. So an end
 // that receives a frame piece by piece sends receipts. Both ends of a working connection then keep receiving bytes,
 // however slow it is. A dialer that has written and receives nothing sends a ping, and then closes the connection.
+// Package stall decides how long it waits for that.
 package liveconn
 
 import (
@@ -21,14 +22,6 @@ const (
 	receiptInterval = 200 * time.Millisecond
 	// pingAfter is how long a dialer waits for any byte after a write, before it sends a ping.
 	pingAfter = 500 * time.Millisecond
-	// Timeout is how long a dialer then waits before it closes the connection.
-	Timeout = 3 * time.Second
-
-	// A congested link loses packets, and TCP doubles its pause after each loss. So the timeout grows by pauseFactor
-	// times the longest pause that a transfer has survived within pauseMemory, but at most by maxGrace.
-	pauseFactor = 8
-	pauseMemory = 10 * time.Second
-	maxGrace    = 15 * time.Second
 
 	// MinBacklog is how long bytes must arrive without a gap between frames to count as a backlog.
 	MinBacklog = 50 * time.Millisecond
@@ -47,17 +40,13 @@ type Transfers struct {
 	// Progress advances when a part of a frame arrives at either end. Heartbeats and other small messages arrive
 	// whole, so they count only while they queue for a slow link.
 	stall.Progress
-	grace    atomic.Int64
-	graceSet stall.Progress
 }
 
 // Active reports whether a transfer is in progress, behind which other messages may be waiting.
-func (t *Transfers) Active() bool { return t.Idle(time.Time{}) < t.timeout() }
+func (t *Transfers) Active() bool { return t.Left(time.Time{}, stall.Timeout) > 0 }
 
 // Delays reports whether a request that began at the given time is late because of a transfer.
-func (t *Transfers) Delays(began time.Time) bool { return t.Advancing(began, t.timeout()) }
-
-func (t *Transfers) timeout() time.Duration { return Timeout + time.Duration(t.grace.Load()) }
+func (t *Transfers) Delays(began time.Time) bool { return t.Advancing(began, stall.Timeout) }
 
 // Conn is a connection that inserts receipts and pings between the frames that are written to it.
 type Conn struct {
@@ -176,7 +165,8 @@ func (c *Conn) Read(b []byte) (int, error) {
 	if err != nil && c.watch != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.watch.timer.Stop(); c.watch.expired {
+		c.watch.timer.Stop()
+		if c.watch.expired {
 			err = ErrSilent
 		}
 	}
@@ -203,18 +193,17 @@ func (c *Conn) arrived(b []byte) {
 		if w.pinged && c.transfers.Idle(time.Time{}) < now.Sub(w.wroteAt)+pingAfter { // a transfer had just advanced
 			pause = max(pause, now.Sub(w.wroteAt)-pingAfter)
 		}
-		receipt, w.getsReceipts = receipt && w.getsReceipts, receipt || w.getsReceipts // the first one confirms nothing
+		if receipt && !w.getsReceipts { // the first one confirms nothing
+			receipt, w.getsReceipts = false, true
+		}
 		w.wroteAt, w.pinged = time.Time{}, false
 	}
-	if grace := int64(min(pauseFactor*pause, maxGrace)); grace > c.transfers.grace.Load() || c.transfers.graceSet.Idle(time.Time{}) > pauseMemory {
-		c.transfers.grace.Store(grace)
-		c.transfers.graceSet.Note()
-	}
+	c.transfers.NotePause(pause)
 	if partial || receipt {
 		c.transfers.Note()
 	}
 	announce := c.watch == nil && c.heardAt.IsZero() && c.in.blindWait > 0
-	if announce || partial && resumed && now.Sub(c.receiptAt) >= receiptInterval {
+	if announce || (partial && resumed && now.Sub(c.receiptAt) >= receiptInterval) {
 		c.receiptAt = now
 		c.insert(c.in.receipt)
 	}
@@ -292,7 +281,8 @@ func (c *Conn) check() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := c.watch
-	waited, limit := time.Since(w.wroteAt), pingAfter+c.transfers.timeout()
+	// The peer's other connections share the link and its pauses, but their progress does not keep this one open.
+	waited, limit := time.Since(w.wroteAt), pingAfter+c.transfers.Limit(w.wroteAt, stall.Timeout)
 	if !w.getsReceipts {
 		limit += c.in.blindWait
 	}

@@ -36,7 +36,8 @@ func TestScannerFindsTheGapsBetweenFrames(t *testing.T) {
 		for piece := range slices.Chunk([]byte(all), step) {
 			_, receipt := s.scan(piece)
 			want := at < gaps[3] && gaps[3] <= at+len(piece)
-			if at += len(piece); receipt != want || s.inside() == slices.Contains(gaps, at) {
+			at += len(piece)
+			if receipt != want || s.inside() == slices.Contains(gaps, at) {
 				t.Fatalf("in steps of %d, at byte %d: receipt %v, inside %v", step, at, receipt, s.inside())
 			}
 		}
@@ -91,6 +92,51 @@ func TestDialerClosesOnlyASilentConnection(t *testing.T) {
 					t.Errorf("a transfer is active: %v", transfers.Active())
 				}
 				began := time.Now()
+				if err := <-ended; !errors.Is(err, ErrSilent) || time.Since(began) != c.closedAfter {
+					t.Errorf("the connection ends after %v, want %v: %v", time.Since(began), c.closedAfter, err)
+				}
+			})
+		})
+	}
+}
+
+func TestEarlierPausesDelayTheCloseOnlyForAWhile(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct {
+		idle time.Duration
+		// With sibling, another connection to the peer keeps receiving a frame.
+		sibling     bool
+		closedAfter time.Duration
+	}{
+		"at once":               {closedAfter: 18*s + s/2},
+		"soon":                  {idle: 10 * s, closedAfter: 8*s + s/2},
+		"later":                 {idle: stall.MaxGrace, closedAfter: 3*s + s/2},
+		"beside a live sibling": {idle: stall.MaxGrace, sibling: true, closedAfter: 4*s + s/2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
+				near, far := net.Pipe()
+				var transfers Transfers
+				conn, ended := Dialed(near, Calls, &transfers), make(chan error, 1)
+				go func() { _, _ = io.Copy(io.Discard, far) }()
+				go func() {
+					_, err := io.Copy(io.Discard, conn)
+					ended <- err
+				}()
+				_, _ = io.WriteString(far, "\x00\x00\x00\x01")
+				time.Sleep(2 * s)
+				_, _ = io.WriteString(far, "x")
+				time.Sleep(c.idle)
+				synctest.Wait()
+
+				began := time.Now()
+				_, _ = io.WriteString(conn, Calls.ping)
+				for c.sibling && len(ended) == 0 && time.Since(began) < time.Minute {
+					time.Sleep(s / 8)
+					transfers.Continue(began, 0)
+					synctest.Wait()
+				}
+
 				if err := <-ended; !errors.Is(err, ErrSilent) || time.Since(began) != c.closedAfter {
 					t.Errorf("the connection ends after %v, want %v: %v", time.Since(began), c.closedAfter, err)
 				}

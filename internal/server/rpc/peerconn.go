@@ -101,7 +101,7 @@ func (g Peers) call(ctx context.Context, tapped *tap.Call, to string, payload []
 	if err != nil {
 		return nil, unanswered(to, err)
 	}
-	defer deadline.ExtendWhile(ctx, func(began time.Time) bool { return stream.transfers.Advancing(began, liveconn.Timeout) })()
+	defer deadline.ExtendWhile(ctx, stream.transfers.Delays)()
 	tapped.Send()
 	until, _ := ctx.Deadline()
 	reply, ok := stream.Do(ctx, message, until, nil)

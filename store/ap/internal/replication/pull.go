@@ -157,17 +157,19 @@ func (e *Endpoint) pullOnce(ctx context.Context, peer string) error {
 // watch returns ErrSilent when no frame has arrived for too long, and none can be waiting behind a transfer.
 func (p *puller) watch() error {
 	began := time.Now()
-	for wait := silence; sleep.For(p.ctx, wait) == nil; {
-		if wait = silence - p.heard.Idle(began); wait > 0 {
+	for wait := stall.Timeout; sleep.For(p.ctx, wait) == nil; {
+		wait = p.heard.Left(began, stall.Timeout)
+		if wait > 0 {
 			continue
 		}
-		if wait = heartbeat; p.applying.Load() {
+		wait = heartbeat
+		if p.applying.Load() {
 			continue
 		}
 		if mutant.TimeWholeFrames || !p.transfers.Active() {
 			return ErrSilent
 		}
-		if p.transfers.Idle(began) < heartbeat {
+		if p.transfers.Left(began, heartbeat) > 0 {
 			p.noteReceived()
 		}
 	}
@@ -240,7 +242,8 @@ func (p *puller) apply(frames []arrival) error {
 		if err := p.takeSnapshot(piece); err != nil {
 			return err
 		}
-		if first = i + 1; len(piece.Rows) > 0 {
+		first = i + 1
+		if len(piece.Rows) > 0 {
 			p.noteReceived()
 		}
 	}
@@ -346,7 +349,9 @@ func (p *puller) acknowledge() error {
 	beat := time.NewTicker(heartbeat)
 	defer beat.Stop()
 	wanted := p.e.tracker.Fresh.Urgent(p.peer)
-	said, probe, due, skipped := uint64(0), true, false, false
+	var said uint64
+	var due, skipped bool
+	probe := true
 	for {
 		// The placement is read before the view, so that the view holds everything that was applied
 		// when the placement was confirmed.
@@ -361,7 +366,8 @@ func (p *puller) acknowledge() error {
 			if err := p.ack(v, placement, probe); err != nil {
 				return err
 			}
-			said, probe, due = remote, false, false
+			said = remote
+			probe, due = false, false
 		}
 		select {
 		case <-changed:
@@ -393,7 +399,8 @@ func (p *puller) ack(held *state.View, placement uint64, probe bool) error {
 	ack.Receiving = p.received.Idle(time.Time{}) < 2*heartbeat
 	if probe {
 		now := time.Now()
-		if ack.Probe = p.probes.add(now); ack.Probe != 0 {
+		ack.Probe = p.probes.add(now)
+		if ack.Probe != 0 {
 			p.e.tracker.Fresh.Asking(p.peer, now)
 		}
 	}

@@ -78,8 +78,6 @@ func New(a *state.Applier, cfg Config) *Endpoint {
 const (
 	wireVersion = 1
 	heartbeat   = 500 * time.Millisecond
-	// silence is how long a puller waits for a frame, unless its connection is busy with a transfer.
-	silence = liveconn.Timeout
 	// sourceSilence is how long a source waits for a frame. It only frees resources, because the puller replaces a
 	// dead stream. It is long because a puller sends nothing while the opening of its stream waits behind other data.
 	sourceSilence = time.Minute
@@ -266,7 +264,7 @@ func (e *Endpoint) recvVector(pb *logpb.Vector) (*causal.History, error) {
 func fits(policy store.Policy, siblings []causal.Sibling) bool {
 	for i, s := range siblings {
 		twice := i > 0 && siblings[i-1].Dot.Actor == s.Dot.Actor
-		if (s.Sum != nil) != (policy == store.Counter) || s.Sum != nil && (twice || s.Sum.Base > s.Dot.N) {
+		if (s.Sum != nil) != (policy == store.Counter) || (s.Sum != nil && (twice || s.Sum.Base > s.Dot.N)) {
 			return false
 		}
 	}

@@ -172,7 +172,10 @@ type sharedConn struct {
 	unanswered map[uint64]sentAppend // by number
 	bytes      int                   // of unanswered
 	silence    *time.Timer           // runs while appends are unanswered
-	patience   stall.Patience
+	// The wait for the next answer began at waitingSince. It ends after limit, unless reports advance progress.
+	waitingSince time.Time
+	limit        time.Duration
+	progress     stall.Progress
 }
 
 func (m *Mux) newSharedConn(ctx context.Context, to string, maxBytes int) *sharedConn {
@@ -189,8 +192,9 @@ func (c *sharedConn) restartSilence() {
 		c.silence.Stop()
 		return
 	}
-	c.patience = stall.Patience{Least: c.mux.silenceLimit(c.to, int64(c.bytes))}
-	c.silence.Reset(c.patience.Next())
+	c.waitingSince, c.progress = time.Now(), stall.Progress{}
+	c.limit = c.mux.silenceLimit(c.to, int64(c.bytes))
+	c.silence.Reset(c.limit)
 }
 
 // noteReport extends the wait for the next answer.
@@ -198,7 +202,8 @@ func (c *sharedConn) noteReport() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.unanswered) > 0 {
-		c.silence.Reset(c.patience.Next())
+		c.progress.Continue(c.waitingSince, reportPeriod)
+		c.silence.Reset(c.progress.Left(c.waitingSince, c.limit))
 	}
 }
 
@@ -226,7 +231,7 @@ type sentAppend struct {
 func (c *sharedConn) enqueue(a *logpb.Append, size int) <-chan *logpb.AppendAnswer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.unanswered) == maxUnanswered || c.bytes > 0 && c.bytes+size > c.maxBytes {
+	if len(c.unanswered) == maxUnanswered || (c.bytes > 0 && c.bytes+size > c.maxBytes) {
 		return nil
 	}
 	c.last++

@@ -14,8 +14,8 @@ import (
 
 // A request may take any time as long as it makes progress. Its sender cannot see that, because socket buffers and
 // proxies accept megabytes that have not arrived. So the receiver sends a progress report every reportPeriod while
-// the request arrives or is processed. The sender closes the connection when the reports stop. Processing cannot
-// last forever, because a member whose disk hangs exits.
+// the request arrives or is processed. The sender closes the connection when the reports stop, by the rule of package
+// stall. Processing cannot last forever, because a member whose disk hangs exits.
 //
 // On a group's own connection a report is one byte, with which no response begins. On a shared connection it is an
 // answer with the number 0.
@@ -31,6 +31,8 @@ const (
 	// maxSilence is how long a sender may pause within a request. Raft reads a snapshot on its main
 	// goroutine, so the member does not vote until the snapshot has arrived or has failed.
 	maxSilence = 2 * RequestTimeout
+	// installTime is how long a member that sends no reports may take to install a snapshot.
+	installTime = 30 * time.Second
 	// leastRate is the bytes per second that a sender assumes until the cluster version allows reports.
 	leastRate = 16 << 10
 	// slownessMemory is how long after the last sign of a slow request a response may still wait behind it.
@@ -144,7 +146,8 @@ type requestReader struct {
 
 	// Only the goroutine that reads accesses these.
 	inRequest bool
-	patience  stall.Patience
+	began     time.Time // of the current request
+	progress  stall.Progress
 	limited   bool // conn has a read deadline
 	err       error
 
@@ -177,12 +180,13 @@ func (r *requestReader) begin(in *bufio.Reader) error {
 	if _, err := in.Peek(1); err != nil {
 		return err
 	}
-	r.inRequest, r.patience = true, stall.Patience{Least: maxSilence}
+	r.inRequest = true
+	r.began, r.progress = time.Now(), stall.Progress{}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.open++
 	if r.open == 1 {
-		r.since, r.periods = time.Now(), 0
+		r.since, r.periods = r.began, 0
 	}
 	if !r.ticking {
 		r.ticking = true
@@ -215,7 +219,8 @@ func (r *requestReader) Read(b []byte) (n int, err error) {
 
 // awaitBytes begins the wait for the next bytes of a request.
 func (r *requestReader) awaitBytes(arrived bool) {
-	_ = r.conn.SetReadDeadline(time.Now().Add(r.patience.Next()))
+	r.progress.Continue(r.began, 0)
+	_ = r.conn.SetReadDeadline(time.Now().Add(r.progress.Left(r.began, maxSilence)))
 	r.noteRead(1, arrived)
 }
 
@@ -268,7 +273,8 @@ func (r *requestReader) due() (due report, delay time.Duration) {
 		case r.periods == 0:
 			delay = queueDelay
 		}
-		r.arrived, r.since, r.periods = false, time.Now(), r.periods+1
+		r.arrived, r.since = false, time.Now()
+		r.periods++
 	}
 	time.AfterFunc(reportPeriod-time.Since(r.since), r.tick)
 	return due, delay

@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/sys/sleep"
-	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -150,13 +149,13 @@ func (c *catchUps) appended(id raft.ServerID, args *raft.AppendEntriesRequest) {
 
 // Needed returns the first entry that a member needs to catch up after a snapshot, or the greatest
 // index if there is none. It gives up on members that need an entry before floor, and on those that
-// have taken nothing for stall.MaxPatience.
+// have taken nothing for installTime.
 func (t *Transport) Needed(floor uint64) uint64 {
 	c, needed := &t.catchUps, uint64(math.MaxUint64)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for id, m := range c.members {
-		if m.index < floor || !m.sending && time.Since(m.heard) > stall.MaxPatience || t.cfg.Member.Stale(m.term, string(id)) {
+		if m.index < floor || (!m.sending && time.Since(m.heard) > installTime) || t.cfg.Member.Stale(m.term, string(id)) {
 			delete(c.members, id)
 		} else {
 			needed = min(needed, m.index)

@@ -206,10 +206,10 @@ func (n *network) closeIdle() {
 func (n *network) exchange(c *peerConn, r request) error {
 	limit, reported := n.mux.silenceLimit(c.member, r.size), n.mux.reportsProgress()
 	if r.snapshot != nil && !reported {
-		limit += stall.MaxPatience // for the installation
+		limit += installTime
 	}
 	if r.size <= maxSharedAppend || !reported {
-		out := stall.Writer{To: c, SetDeadline: c.SetWriteDeadline, Limit: stall.Limit{Silence: min(limit, stall.MaxPatience)}}
+		out := stall.Writer{To: c, SetDeadline: c.SetWriteDeadline, Limit: stall.Limit{Silence: min(limit, installTime)}}
 		if err := r.send(&out); err != nil {
 			return err
 		}
@@ -240,9 +240,10 @@ func broken(err error) bool {
 
 // awaitResponse reads progress reports until the response arrives. It fails after a silence of at least limit.
 func (n *network) awaitResponse(c *peerConn, r request, limit time.Duration) error {
-	began, patience := time.Now(), stall.Patience{Least: limit}
+	var progress stall.Progress
+	began := time.Now()
 	for {
-		_ = c.SetReadDeadline(time.Now().Add(patience.Next()))
+		_ = c.SetReadDeadline(time.Now().Add(progress.Left(began, limit)))
 		next, err := c.in.ReadByte()
 		if err != nil {
 			return err
@@ -251,6 +252,7 @@ func (n *network) awaitResponse(c *peerConn, r request, limit time.Duration) err
 			_ = c.in.UnreadByte()
 			return c.receive(r.resp)
 		}
+		progress.Continue(began, reportPeriod)
 		n.mux.noteSlow(c.member, time.Since(began))
 		if report(next) == arriving {
 			n.mux.noteTransfer(c.member)

@@ -13,10 +13,10 @@ import (
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
@@ -146,7 +146,7 @@ func (a *Server) RestoreSnapshot(stream grpc.ClientStreamingServer[kvpb.Snapshot
 		return err
 	}
 	check := func(h *logpb.SnapshotHeader) error { return a.fits(h, id, first.AnyCluster) }
-	advancing := func(began time.Time) bool { return replica.Progress().Advancing(began, liveconn.Timeout) }
+	advancing := func(began time.Time) bool { return replica.Progress().Advancing(began, stall.Timeout) }
 	defer deadline.ExtendWhile(protocol.Reporting(stream.Context()), advancing)()
 	out, err := replica.Restore(stream.Context(), check, dataOf(stream.Recv))
 	if err != nil {

@@ -9,10 +9,10 @@ import (
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 )
 
 const (
@@ -109,7 +109,8 @@ func (b *balancerTerm) round(ctx context.Context) <-chan time.Time {
 	}
 	b.callOffStopped(ctx, running, statuses)
 	b.callOffSilent(ctx, t, running)
-	if progress.WaitsFor = b.obstacle(t, statuses); progress.WaitsFor != "" {
+	progress.WaitsFor = b.obstacle(t, statuses)
+	if progress.WaitsFor != "" {
 		return time.After(waitPause)
 	}
 	begun := b.begin(ctx, t, readyMoves(plan, statuses))
@@ -202,7 +203,7 @@ func (b *balancerTerm) begin(ctx context.Context, t shard.Topology, plan []shard
 // a move would hold up the repairs of its group.
 func (b *balancerTerm) callOffSilent(ctx context.Context, t shard.Topology, running []shard.Relocation) {
 	patient := b.cfg.Peers
-	patient.Slack = liveconn.Timeout // the copy itself may delay responses on a slow link
+	patient.Slack = stall.Timeout // the copy itself may delay responses on a slow link
 	for _, r := range running {
 		since, silent := b.silentSince[r.To]
 		from, known := t.ByName(r.From)
