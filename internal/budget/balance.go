@@ -1,7 +1,6 @@
 package budget
 
-// SmallMessage is the size up to which a message is never rejected.
-const SmallMessage = 4 << 10
+import "github.com/dialkv/dialkv/internal/admission"
 
 // Balance counts the messages of a connection that carries several at a time. Its Account holds only the bytes above
 // Small. It is not safe for concurrent use.
@@ -16,10 +15,11 @@ func (b *Balance) Add(n int64) {
 	b.bytes += n
 }
 
-// Take counts a message of n bytes if there is room for it, and reports whether there was.
+// Take counts a message of n bytes if there is room for it, and reports whether there was. It never rejects a small
+// message.
 func (b *Balance) Take(n int64) bool {
 	more := b.beyondSmall(n)
-	if n <= SmallMessage || more == 0 {
+	if n <= admission.Small || more == 0 {
 		b.Add(n)
 		return true
 	}

@@ -21,14 +21,11 @@ import (
 )
 
 // Small is how many bytes a connection may hold without drawing on the budget. So small requests and
-// answers take no lock, and are never refused.
+// answers take no lock, and are never refused. Unlike admission.Small, it limits the sum of many messages.
 const Small = 64 << 10
 
 // RetryInterval is how often a request that waits for memory asks for it.
 const RetryInterval = 10 * time.Millisecond
-
-// progressBytes is how many bytes a connection must transfer to have made progress.
-const progressBytes = 16 << 10
 
 // Admits reports whether a connection gets a slot of which the node has limit. used counts the slots of all
 // connections, and held those of this one. Both include the new slot.
@@ -162,9 +159,10 @@ func (a *Account) Add(n int64) {
 // Release returns n bytes to the budget.
 func (a *Account) Release(n int64) { a.Add(-n) }
 
-// Moved reports that the connection has sent or received n bytes. Unless it is paced, that takes no lock.
+// Moved reports that the connection has sent or received n bytes. Each stall.Large bytes count as progress. Unless the
+// connection is paced, Moved takes no lock.
 func (a *Account) Moved(n int) {
-	if a != nil && a.moved.Add(int64(n)) >= progressBytes {
+	if a != nil && a.moved.Add(int64(n)) >= stall.Large {
 		a.transferred(a.moved.Swap(0))
 		a.progress.Note()
 	}

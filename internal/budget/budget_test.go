@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
@@ -180,11 +181,11 @@ func TestBalanceNeverRejectsWhatIsSmall(t *testing.T) {
 			t.Error("a connection does not get exactly its free bytes")
 		}
 		n.expect(16 * mib)
-		if !b.Take(budget.SmallMessage) {
+		if !b.Take(admission.Small) {
 			t.Error("a small message is rejected")
 		}
-		n.expect(16*mib + budget.SmallMessage)
-		b.Add(-budget.Small - budget.SmallMessage)
+		n.expect(16*mib + admission.Small)
+		b.Add(-budget.Small - admission.Small)
 		n.expect(16 * mib)
 	})
 }

@@ -87,8 +87,8 @@ var statedLimits = map[string][]struct{ text, dir, names string }{
 		{"Its first # do not count", "internal/budget", "Small"},
 	},
 	"SECURITY.md": {
-		{"Messages of up to #, and", "internal/budget", "SmallMessage"},
-		{"transferred less than # in", "internal/budget", "progressBytes"},
+		{"Messages of up to #, and", "internal/admission", "Small"},
+		{"transferred less than # in", "internal/sys/stall", "Large"},
 		{"| # per gRPC stream,", "internal/server/rpc", "maxInFlight"},
 		{"and # for HTTP |", "internal/frontend/httpapi", "maxRequests"},
 		{"| # more than the HTTP watches", "internal/frontend/httpapi", "maxTransfers"},

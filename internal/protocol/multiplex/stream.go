@@ -15,7 +15,8 @@ import (
 // long as their contexts allow.
 const MaxInFlight = 4096
 
-// maxDirect is the size of the largest request that a caller sends itself.
+// maxDirect is the size of the largest request that a caller sends itself. It is below stall.Large, because the
+// write must fit into a socket's empty buffer, or the caller could block beyond its deadline.
 const maxDirect = 4 << 10
 
 // Stream carries the requests of many callers. It must be replaced when it has ended.

@@ -5,10 +5,6 @@ import (
 	"time"
 )
 
-// piece is how much is read or written under one deadline, unless the Limit demands more in half that time. It takes
-// half a second at 256 kbit/s.
-const piece = 16 << 10
-
 // Limit says when a transfer has stalled.
 type Limit struct {
 	// Silence is the longest time without a byte.
@@ -18,8 +14,8 @@ type Limit struct {
 	Rate int
 }
 
-// step returns how many bytes may be transferred under one deadline.
-func (l Limit) step() int { return max(piece, int(float64(l.Rate)*l.Silence.Seconds()/2)) }
+// step returns how many bytes may be transferred under one deadline: Large, unless l demands more in half that time.
+func (l Limit) step() int { return max(Large, int(float64(l.Rate)*l.Silence.Seconds()/2)) }
 
 // behind returns how far a transfer is behind l.Rate after n more bytes, which took the given time.
 func (l Limit) behind(before time.Duration, n int, took time.Duration) time.Duration {

@@ -118,10 +118,10 @@ func TestTransferFailsOnlyIfItStalls(t *testing.T) {
 	}{
 		"slow":           {pause: 2 * time.Second},
 		"silent":         {pause: 4 * time.Second, stalls: true},
-		"above the rate": {pause: 2 * time.Second, rate: piece / 2},
-		"below the rate": {pause: 2 * time.Second, rate: piece, stalls: true},
+		"above the rate": {pause: 2 * time.Second, rate: Large / 2},
+		"below the rate": {pause: 2 * time.Second, rate: Large, stalls: true},
 	} {
-		limit, message := Limit{Silence: 3 * time.Second, Rate: c.rate}, make([]byte, 64*piece)
+		limit, message := Limit{Silence: 3 * time.Second, Rate: c.rate}, make([]byte, 64*Large)
 		try := func(direction string, transfer func(net.Conn) (int, error), peer func(net.Conn, []byte) (int, error)) {
 			linktest.Bubble(t, func(t *testing.T) {
 				near, far := net.Pipe()
@@ -131,7 +131,7 @@ func TestTransferFailsOnlyIfItStalls(t *testing.T) {
 						t.Errorf("%s %s: got %v", name, direction, err)
 					}
 				}()
-				for err := error(nil); err == nil; _, err = peer(far, make([]byte, piece)) {
+				for err := error(nil); err == nil; _, err = peer(far, make([]byte, Large)) {
 					time.Sleep(c.pause)
 				}
 			})
@@ -153,12 +153,12 @@ func TestBatchFollowsTheLink(t *testing.T) {
 			n := b.Size(limit)
 			b.Done(n, time.Duration(n)*time.Second/time.Duration(rate))
 		}
-		if got, want := b.Size(limit), min(max(rate, minBatch), limit); got != want {
+		if got, want := b.Size(limit), min(max(rate, Large), limit); got != want {
 			t.Errorf("at %d bytes a second: batches of %d bytes, want %d", rate, got, want)
 		}
 	}
 	b.Failed()
-	if b.Size(limit) != minBatch {
+	if b.Size(limit) != Large {
 		t.Errorf("after a failure: batches of %d bytes", b.Size(limit))
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/liveconn"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -92,9 +93,9 @@ const (
 	// frameBytes.
 	frameEntries = 512
 	frameBytes   = 1 << 20
-	// smallFrame replaces frameBytes for a peer that joins frames. It takes a second at 256 kbit/s, so writes become
-	// visible steadily, and a broken stream loses little.
-	smallFrame = 32 << 10
+	// smallFrame replaces frameBytes for a peer that joins frames. It takes a second on the slowest link, as a
+	// stall.Batch does, so writes become visible steadily, and a broken stream loses little.
+	smallFrame = 2 * stall.Large
 )
 
 // The encoding of a frame of entries starts with entriesTag, and each write in it with writeTag.

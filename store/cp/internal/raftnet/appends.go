@@ -39,8 +39,6 @@ import (
 var appendGroup = store.GroupID{Keyspace: math.MaxUint64, Shard: math.MaxUint32 - 1}
 
 const (
-	// maxSharedAppend limits the size of an append, so that it does not delay those of other groups.
-	maxSharedAppend = 16 << 10
 	// maxUnanswered limits the number of appends on a connection, and maxUnansweredBytes their size.
 	maxUnanswered      = 1024
 	maxUnansweredBytes = 1 << 20
@@ -113,7 +111,7 @@ func (p peer) sharedConn() *sharedConn {
 // electionConn returns the connection for the requests of elections, or nil if groups must use their own.
 func (p peer) electionConn() *sharedConn {
 	c := p.sharedConn()
-	if c != nil && c.backlog() > maxSharedAppend {
+	if c != nil && c.backlog() > stall.Large {
 		return p.bypass.open()
 	}
 	return c
@@ -123,7 +121,7 @@ func (p peer) electionConn() *sharedConn {
 // if the group's own connection must take the append. p may be zero.
 func (p peer) sendShared(t *Transport, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	size := sizeOf(args)
-	if size > maxSharedAppend {
+	if size > stall.Large {
 		return errNotShared
 	}
 	return t.mux.exchangeShared(t.ctx, p.sharedConn(), toAppend(t.cfg.Group, t.cfg.Lineage.Own(), args), size, resp)

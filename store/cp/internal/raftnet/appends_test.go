@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -196,9 +197,9 @@ func TestAppendsThatAreNotSharedArrive(t *testing.T) {
 		onTwoNodes(t, func(t *testing.T, n *twoNodes) {
 			n.share()
 			var sending sync.WaitGroup
-			for shard := range uint32(4 * maxUnansweredBytes / maxSharedAppend) {
+			for shard := range uint32(4 * maxUnansweredBytes / stall.Large) {
 				trans := n.open(shard, acknowledge)
-				sending.Go(func() { mustAppend(t, trans, 1, maxSharedAppend/2) })
+				sending.Go(func() { mustAppend(t, trans, 1, stall.Large/2) })
 			}
 			sending.Wait()
 		})

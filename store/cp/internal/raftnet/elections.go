@@ -98,7 +98,8 @@ func (t *Transport) sendElection(to raft.ServerAddress, r request) error {
 const (
 	// pingVersion marks a request for a pre-vote that changes nothing. Raft rejects this protocol version.
 	pingVersion = -1
-	// largePing is the size of a ping that needs several packets.
+	// largePing is the size of a ping that needs several packets, even with jumbo frames. It tests the MTU of a link, and
+	// stays below stall.Large so that it is brief on a slow one.
 	largePing = 10 << 10
 )
 

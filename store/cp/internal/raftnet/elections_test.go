@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -131,7 +132,7 @@ func TestVoteOvertakesAppendsOnANarrowLink(t *testing.T) {
 		defer appends.Wait()
 		for shard := range uint32(32) {
 			trans := n.open(shard, grant)
-			appends.Go(func() { mustAppend(t, trans, 1, maxSharedAppend-100) })
+			appends.Go(func() { mustAppend(t, trans, 1, stall.Large-100) })
 		}
 		time.Sleep(time.Second)
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 )
@@ -20,7 +21,8 @@ const (
 	// maxAppendsInFlight limits their number.
 	maxAppendsInFlight = 256
 	// bulkAppend is the size above which an append moves its pipeline to a connection of its own, so that it does
-	// not delay other groups.
+	// not delay other groups. It is above stall.Large, because the move costs a distant follower several round trips: for
+	// a dial, and for the responses that are outstanding on the shared connection.
 	bulkAppend = 64 << 10
 )
 
@@ -129,7 +131,7 @@ func (p *pipeline) sendEmpty(args *raft.AppendEntriesRequest) {
 func (p *pipeline) sendEntries(args raft.AppendEntriesRequest) {
 	for rest := args.Entries; len(rest) > 0 && p.ctx.Err() == nil; rest = rest[len(args.Entries):] {
 		var err error
-		if args.Entries, err = p.trans.cfg.Log.Load(rest, maxSharedAppend); err != nil {
+		if args.Entries, err = p.trans.cfg.Log.Load(rest, stall.Large); err != nil {
 			p.end()
 			return
 		}
@@ -147,7 +149,7 @@ func (p *pipeline) send(args raft.AppendEntriesRequest) {
 	size := sizeOf(&args)
 	if !p.await(func() bool {
 		n := p.appends.Load()
-		return n == 0 || n < maxAppendsInFlight && p.bytes.Load()+int64(size) <= MaxBytesInFlight
+		return n == 0 || (n < maxAppendsInFlight && p.bytes.Load()+int64(size) <= MaxBytesInFlight)
 	}) {
 		return
 	}

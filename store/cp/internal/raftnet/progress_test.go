@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 )
 
 func TestAppendFailsOnlyWithoutProgress(t *testing.T) {
@@ -23,7 +24,7 @@ func TestAppendFailsOnlyWithoutProgress(t *testing.T) {
 		"large packets lost": {rule: link.Rule{MTU: 1400}, fails: true},
 		"partition":          {rule: link.Rule{Action: link.Hole}, fails: true},
 	} {
-		for _, size := range []int{maxSharedAppend / 2, maxAppendBytes / 2} {
+		for _, size := range []int{stall.Large / 2, maxAppendBytes / 2} {
 			onTwoNodes(t, func(t *testing.T, n *twoNodes) {
 				n.share()
 				trans := n.open(0, (&fakeFollower{disk: tt.disk}).process)
@@ -38,7 +39,7 @@ func TestAppendFailsOnlyWithoutProgress(t *testing.T) {
 				if took := time.Since(began); (err != nil) != tt.fails || tt.fails && took > RequestTimeout*11/10 {
 					t.Errorf("%s, %d bytes: got %v after %v", name, size, err, took)
 				}
-				if lag := trans.MaxLag("n2"); size > maxSharedAppend && (lag < maxAppendBytes) != tt.shrinks {
+				if lag := trans.MaxLag("n2"); size > stall.Large && (lag < maxAppendBytes) != tt.shrinks {
 					t.Errorf("%s: the next append may have %d bytes", name, lag)
 				}
 				n.setLink(2*oneWay, link.Reset)

@@ -208,7 +208,7 @@ func (n *network) exchange(c *peerConn, r request) error {
 	if r.snapshot != nil && !reported {
 		limit += installTime
 	}
-	if r.size <= maxSharedAppend || !reported {
+	if r.size <= stall.Large || !reported {
 		out := stall.Writer{To: c, SetDeadline: c.SetWriteDeadline, Limit: stall.Limit{Silence: min(limit, installTime)}}
 		if err := r.send(&out); err != nil {
 			return err
