@@ -44,7 +44,7 @@ const (
 	// MaxGrace is the most that earlier pauses add to a limit. It is also the longest time for which they count.
 	MaxGrace = 15 * time.Second
 	// pauseFactor is the ratio of a grace to the pause that has earned it. A congested link loses packets, and TCP
-	// doubles its pause after each loss. So the grace covers three more losses in a row.
+	// doubles its pause after each loss. So the grace covers three losses in a row.
 	pauseFactor = 8
 )
 
