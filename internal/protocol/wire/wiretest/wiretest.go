@@ -11,7 +11,10 @@ import (
 )
 
 // maxDepth limits how far variants descends into nested messages.
-const maxDepth = 3
+const maxDepth = 4
+
+// unknownField is field 1000 with the value 1.
+var unknownField = protoreflect.RawFields{0xc0, 0x3e, 0x01}
 
 // Fuzz calls check with variants of the usual messages and with damaged copies of them, and then with
 // the inputs of the fuzzer.
@@ -27,7 +30,7 @@ func Fuzz(f *testing.F, check func(t testing.TB, b []byte), usual ...proto.Messa
 }
 
 // encodedVariants returns the encoding of m, and the encodings of copies in which one field, also of a nested
-// message, is cleared or has an extreme value. The fields come from the descriptor, so a codec that
+// message, is cleared, unknown or has an extreme value. The fields come from the descriptor, so a codec that
 // forgets a new one fails on a variant.
 func encodedVariants(m proto.Message) [][]byte {
 	var all [][]byte
@@ -61,6 +64,7 @@ func variants(m protoreflect.Message, depth int) []protoreflect.Message {
 		all = append(all, proto.Clone(m.Interface()).ProtoReflect())
 		return all[len(all)-1]
 	}
+	add().SetUnknown(unknownField)
 	fields := m.Descriptor().Fields()
 	for i := 0; i < fields.Len() && depth > 0; i++ {
 		f := fields.Get(i)
