@@ -3,8 +3,6 @@ package admission
 import (
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -41,7 +39,7 @@ type Work struct {
 func OfWrite(op store.Op, r *kvpb.WriteRequest) Work {
 	size := len(r.GetValue())
 	if txn := r.GetTxn(); txn != nil {
-		size += proto.Size(txn)
+		size += txnSize(txn)
 	}
 	switch {
 	case size > Small:
@@ -54,6 +52,20 @@ func OfWrite(op store.Op, r *kvpb.WriteRequest) Work {
 		return Work{Control, size}
 	}
 	return Work{SmallWrite, size + len(r.GetKey())}
+}
+
+// txnSize returns about how many bytes a transaction has in a message.
+func txnSize(t *kvpb.Txn) (size int) {
+	const overhead = 8 // of a comparison or a step
+	for _, c := range t.GetIf() {
+		size += overhead + len(c.GetKey()) + len(c.GetValue())
+	}
+	for _, steps := range [...][]*kvpb.Step{t.GetThen(), t.GetElse()} {
+		for _, s := range steps {
+			size += overhead + len(s.GetKey()) + len(s.GetValue())
+		}
+	}
+	return size
 }
 
 // HasGets reports whether the response to a transaction may be large.

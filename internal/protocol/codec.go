@@ -15,9 +15,9 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// plainCodec is a message that is encoded and decoded without package proto if it is plain: a get or an
-// unconditional write of one key, or the successful answer to one of these or to a scan, without a trace. The
-// bytes are the same.
+// plainCodec is a message that is encoded and decoded without package proto if it is plain: a get, an
+// unconditional write of one key or a transaction, or the successful answer to one of these or to a scan, without a
+// trace. The bytes are the same.
 type plainCodec interface {
 	// plainSize returns an upper bound of the encoded size, or false if the message is not plain.
 	plainSize() (int, bool)
@@ -31,7 +31,7 @@ type plainCodec interface {
 // a plain message.
 const plainOverhead = 344
 
-// itemOverhead is the same for each item of an answer.
+// itemOverhead is the same for each item, comparison, step and result of a step.
 const itemOverhead = 80
 
 // Message is a proto.Message, a *ReadAnswer or a *WriteAnswer.
@@ -101,7 +101,7 @@ func unmarshal(b []byte, m Message) (err error) {
 // textSize returns the total length of the texts, and whether all of them are UTF-8.
 func textSize(texts ...string) (size int, valid bool) {
 	for _, s := range texts {
-		if !utf8.ValidString(s) {
+		if s != "" && !utf8.ValidString(s) {
 			return 0, false
 		}
 		size += len(s)
@@ -142,7 +142,11 @@ func (m *readRequest) parsePlain(b []byte) bool {
 func (m *writeRequest) plainSize() (int, bool) {
 	size, valid := textSize(m.Keyspace, m.Key, m.W, m.Field, m.Cluster, m.User)
 	size += plainOverhead + len(m.Value) + len(m.Token) + len(m.Context)
-	rare := m.Condition != nil || m.Delta != 0 || m.Txn != nil || m.Prefix != "" || m.KeepTtl || m.Enqueue || m.InheritExpiry
+	if m.Txn != nil {
+		more, plain := txnSize(m.Txn)
+		size, valid = size+more, valid && plain
+	}
+	rare := m.Condition != nil || m.Delta != 0 || m.Prefix != "" || m.KeepTtl || m.Enqueue || m.InheritExpiry
 	return size, valid && !rare && m.Trace == nil && !hasUnknown((*kvpb.WriteRequest)(m))
 }
 
@@ -163,6 +167,9 @@ func (m *writeRequest) appendPlain(b []byte) []byte {
 	b = wire.AppendBool(b, 15, m.Retry)
 	b = wire.AppendUint(b, 17, uint64(m.TtlNs))
 	b = wire.AppendUint(b, 18, m.Lease)
+	if m.Txn != nil {
+		b = appendTxn(b, 19, m.Txn)
+	}
 	b = wire.AppendBytes(b, 24, m.Field)
 	b = wire.AppendBytes(b, 26, m.Cluster)
 	b = wire.AppendBytes(b, 27, m.User)
@@ -176,9 +183,17 @@ func (m *writeRequest) parsePlain(b []byte) bool {
 		Keyspace: r.Name(1), KeyspaceId: r.Uint(2), Shard: uint32(r.Uint(3)), Op: kvpb.Op(r.Uint(4)), Key: r.Text(5),
 		Value: r.Copy(6), Token: r.Copy(8), Context: r.Copy(9), Blind: r.Bool(10), W: r.Name(11),
 		Session: r.Uint(12), Number: r.Uint(13), Lowest: r.Uint(14), Retry: r.Bool(15),
-		TtlNs: int64(r.Uint(17)), Lease: r.Uint(18), Field: r.Text(24), Cluster: r.Name(26), User: r.Name(27),
-		SessionWaitNs: int64(r.Uint(28)), WaitNs: int64(r.Uint(33)),
+		TtlNs: int64(r.Uint(17)), Lease: r.Uint(18),
 	}
+	if txn := r.Bytes(19); txn != nil {
+		m.Txn = new(kvpb.Txn)
+		if !parseTxn(txn, m.Txn) {
+			return false
+		}
+	}
+	m.Field = r.Text(24)
+	m.Cluster, m.User = r.Name(26), r.Name(27)
+	m.SessionWaitNs, m.WaitNs = int64(r.Uint(28)), int64(r.Uint(33))
 	return r.Done()
 }
 
@@ -226,7 +241,9 @@ func (a *ReadAnswer) parsePlain(b []byte) bool {
 	a.Page = store.Page{Items: items, Next: r.Text(2), Revision: r.Uint(3), Context: r.Copy(4), Entry: r.Copy(5)}
 	proof := r.Bytes(6)
 	a.Envelope = Envelope{Mode: r.Name(8), Group: store.GroupID{Keyspace: r.Uint(9), Shard: uint32(r.Uint(10))}}
-	a.Count, a.Deps, a.KeyEntry, a.Signatures = r.Uint(12), r.Copy(14), r.Copy(16), r.Copy(30)
+	a.Count = r.Uint(12)
+	a.Deps, a.KeyEntry = r.Copy(14), r.Copy(16)
+	a.Signatures = r.Copy(30)
 	a.Leader = ""
 	return ok && r.Done() && parseProof(proof, &a.Proof)
 }
@@ -235,7 +252,10 @@ func (a *WriteAnswer) plainSize() (int, bool) {
 	p := &a.Proof
 	size, valid := textSize(a.Mode, a.Ahead, p.Node, p.Role, p.Vector, p.WaitedFor)
 	size += plainOverhead + len(a.Value) + len(a.Context) + len(a.Entry) + len(a.Deps) + len(a.Signatures)
-	return size, valid && a.Error == nil && len(a.Spans) == 0 && !a.Held && len(a.Steps) == 0 && a.Deleted == 0 && !a.More
+	for i := range a.Steps {
+		size += itemOverhead + len(a.Steps[i].Value)
+	}
+	return size, valid && a.Error == nil && len(a.Spans) == 0 && a.Deleted == 0 && !a.More
 }
 
 func (a *WriteAnswer) appendPlain(b []byte) []byte {
@@ -253,6 +273,8 @@ func (a *WriteAnswer) appendPlain(b []byte) []byte {
 	b = wire.AppendUint(b, 13, uint64(a.Group.Shard))
 	b = wire.AppendUint(b, 15, a.Lease)
 	b = wire.AppendUint(b, 16, uint64(a.TTL))
+	b = wire.AppendBool(b, 17, a.Held)
+	b = appendStepResults(b, 18, a.Steps)
 	b = wire.AppendBytes(b, 19, a.Deps)
 	b = wire.AppendBool(b, 23, a.Queued)
 	b = wire.AppendBytes(b, 24, a.Ahead)
@@ -267,9 +289,14 @@ func (a *WriteAnswer) parsePlain(b []byte) bool {
 	}
 	proof := r.Bytes(9)
 	a.Envelope = Envelope{Mode: r.Name(11), Group: store.GroupID{Keyspace: r.Uint(12), Shard: uint32(r.Uint(13))}}
-	a.Lease, a.TTL, a.Deps = r.Uint(15), time.Duration(r.Uint(16)), r.Copy(19)
-	a.Queued, a.Ahead, a.Signatures = r.Bool(23), r.Text(24), r.Copy(30)
-	return r.Done() && parseProof(proof, &a.Proof)
+	a.Lease, a.TTL = r.Uint(15), time.Duration(r.Uint(16))
+	a.Held = r.Bool(17)
+	var ok bool
+	a.Steps, ok = parseStepResults(&r, 18)
+	a.Deps = r.Copy(19)
+	a.Queued, a.Ahead = r.Bool(23), r.Text(24)
+	a.Signatures = r.Copy(30)
+	return ok && r.Done() && parseProof(proof, &a.Proof)
 }
 
 // appendItem appends an item that has at most one value.
@@ -294,10 +321,7 @@ func appendItem(b []byte, f wire.Field, item *store.Item) []byte {
 // parseItems reads the items of an answer, and returns false if one is not plain. Each item has memory of
 // its own, so that a caller who keeps a few does not keep their page.
 func parseItems(r *wire.Reader) ([]store.Item, bool) {
-	count := 0
-	for ahead := *r; ahead.Bytes(1) != nil; {
-		count++
-	}
+	count := r.Count(1)
 	switch count {
 	case 0:
 		return nil, true
@@ -324,7 +348,8 @@ func parseItem(b []byte, item *store.Item, values [][]byte) bool {
 	if value := r.Bytes(2); value != nil {
 		item.Values = append(values, bytes.Clone(value))
 	}
-	item.Revision, item.Created, item.Version, item.Lease = r.Uint(3), r.Uint(5), r.Uint(6), r.Uint(7)
+	item.Revision, item.Created = r.Uint(3), r.Uint(5)
+	item.Version, item.Lease = r.Uint(6), r.Uint(7)
 	if list := r.Bytes(13); list != nil {
 		left, size := protowire.ConsumeVarint(list)
 		if size != len(list) {
@@ -367,10 +392,12 @@ func parseProof(b []byte, p *store.Proof) bool {
 	var errs [3]error
 	p.Node = r.Name(1)
 	p.Group, errs[0] = groupOf(r.Name(2))
-	p.Role, p.Term, p.Vector = r.Name(3), r.Uint(4), r.Name(5)
+	p.Role, p.Term = r.Name(3), r.Uint(4)
+	p.Vector = r.Name(5)
 	p.Asked, errs[1] = store.ParseLevel(r.Name(6))
 	p.Served, errs[2] = store.ParseLevel(r.Name(7))
 	p.Waited, p.WaitedFor = time.Duration(r.Uint(8)), r.Name(9)
-	p.Staleness, p.Fresh, p.Degraded = time.Duration(r.Uint(10)), r.Bool(11), r.Bool(12)
+	p.Staleness, p.Fresh = time.Duration(r.Uint(10)), r.Bool(11)
+	p.Degraded = r.Bool(12)
 	return r.Done() && errs == [3]error{}
 }

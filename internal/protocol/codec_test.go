@@ -60,6 +60,18 @@ func FuzzWriteRequest(f *testing.F) {
 	fuzzPlain(f, new(kvpb.WriteRequest), usual, func(r *kvpb.WriteRequest) Message { return r })
 }
 
+func FuzzTxnRequest(f *testing.F) {
+	txn := &kvpb.Txn{
+		If:   []*kvpb.Compare{{Key: "c", Target: kvpb.Compare_TARGET_VERSION, Relation: kvpb.Compare_RELATION_LESS, Value: []byte{}, Number: 7}},
+		Else: []*kvpb.Step{{Op: kvpb.Op_OP_GET, Key: "e"}},
+	}
+	for range 8 { // enough to exceed plainOverhead, if itemOverhead is too small
+		txn.Then = append(txn.Then, &kvpb.Step{Op: -1, Key: "k", Value: []byte("v"), Delta: math.MinInt64, Lease: 1 << 63, TtlNs: -1, KeepTtl: true})
+	}
+	usual := &kvpb.WriteRequest{Keyspace: "orders", Op: kvpb.Op_OP_TRANSACT, Txn: txn, Session: 3, Number: 5, Cluster: "c"}
+	fuzzPlain(f, new(kvpb.WriteRequest), usual, func(r *kvpb.WriteRequest) Message { return r })
+}
+
 func FuzzReadAnswer(f *testing.F) {
 	item := &kvpb.Item{Key: "k", Values: [][]byte{[]byte("v")}, Revision: 1 << 63, Created: 1<<63 + 1, Version: 1<<63 + 2, Lease: 1<<63 + 3, RemainingNs: []int64{-1}}
 	usual := &kvpb.ReadResponse{Items: []*kvpb.Item{item}, Revision: 1<<63 + 4, Entry: []byte("e"), Proof: longestProof, Mode: "cp", KeyspaceId: 1<<63 + 5}
@@ -95,8 +107,25 @@ func FuzzWriteAnswer(f *testing.F) {
 	})
 }
 
+func FuzzTxnAnswer(f *testing.F) {
+	usual := &kvpb.WriteResponse{Revision: 9, Held: true, Steps: []*kvpb.StepResult{{}}, Proof: longestProof, Mode: "cp", Deps: []byte("d")}
+	for range 8 {
+		usual.Steps = append(usual.Steps, &kvpb.StepResult{Found: true, Value: []byte("v"), Revision: 1 << 63, Replaced: 1<<63 + 1, RemainingNs: -1})
+	}
+	fuzzPlain(f, new(WriteAnswer), usual, func(r *kvpb.WriteResponse) Message {
+		a := new(WriteAnswer)
+		a.set(r)
+		return a
+	})
+}
+
 func TestKeyThatIsNotUTF8IsNotSent(t *testing.T) {
-	for _, m := range []Message{&kvpb.ReadRequest{Key: "\xff"}, &kvpb.WriteRequest{Key: "\xff"}} {
+	for _, m := range []Message{
+		&kvpb.ReadRequest{Key: "\xff"},
+		&kvpb.WriteRequest{Key: "\xff"},
+		&kvpb.WriteRequest{Txn: &kvpb.Txn{If: []*kvpb.Compare{{Key: "\xff"}}}},
+		&kvpb.WriteRequest{Txn: &kvpb.Txn{Else: []*kvpb.Step{{Key: "\xff"}}}},
+	} {
 		if _, err := Seal(ReadAsked, m); !errors.Is(err, store.Invalid) {
 			t.Errorf("%T: %v, want Invalid", m, err)
 		}

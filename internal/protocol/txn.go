@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -60,18 +61,19 @@ func fromTxn(t *kvpb.Txn) (*store.Txn, error) {
 }
 
 func toSteps(steps []store.Step) []*kvpb.Step {
-	var out []*kvpb.Step
-	for _, s := range steps {
-		out = append(out, &kvpb.Step{
+	all, out := make([]kvpb.Step, len(steps)), make([]*kvpb.Step, len(steps))
+	for i, s := range steps {
+		all[i] = kvpb.Step{
 			Op: toOp(s.Op, s.KeepTTL || s.TTL != 0), Key: s.Key, Value: s.Value, Delta: s.Delta,
 			Lease: s.Lease, TtlNs: int64(s.TTL), KeepTtl: s.KeepTTL,
-		})
+		}
+		out[i] = &all[i]
 	}
 	return out
 }
 
 func fromSteps(steps []*kvpb.Step) ([]store.Step, error) {
-	var out []store.Step
+	out := slices.Grow([]store.Step(nil), len(steps))
 	for _, s := range steps {
 		op, err := fromOp(s.GetOp())
 		if err != nil {
