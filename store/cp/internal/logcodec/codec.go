@@ -1,4 +1,4 @@
-// Package logcodec encodes and decodes, without reflection, the messages of logpb that every put needs.
+// Package logcodec encodes and decodes, without reflection, the messages of logpb that every put and transaction needs.
 // It leaves unusual messages to package proto. The bytes are the same.
 package logcodec
 
@@ -17,10 +17,12 @@ var (
 	ChangeValues = engine.Fields{1: {4: nil}}
 )
 
-// Append appends the encoding of m to b. It drops unknown fields of records, changes and answers. The
-// strings of m must be UTF-8.
+// Append appends the encoding of m to b. It may drop unknown fields of batches, records, changes and answers.
+// The strings of m must be UTF-8.
 func Append(b []byte, m proto.Message) []byte {
 	switch m := m.(type) {
+	case *logpb.Batch:
+		return appendBatch(b, m)
 	case *logpb.Record:
 		return appendRecord(b, m)
 	case *logpb.Change:
@@ -66,7 +68,7 @@ func appendChange(b []byte, m *logpb.Change) []byte {
 
 func appendAnswer(b []byte, f wire.Field, m *logpb.Answer) []byte {
 	b, start := wire.Begin(b, f)
-	if m.Code != "" || m.Msg != "" || m.Reason != "" || m.Held || len(m.Steps) > 0 {
+	if m.Code != "" || m.Msg != "" || m.Reason != "" {
 		return wire.End(Append(b, m), start)
 	}
 	b = wire.AppendUint(b, 1, m.Number)
@@ -76,9 +78,24 @@ func appendAnswer(b []byte, f wire.Field, m *logpb.Answer) []byte {
 	b = wire.AppendBytes(b, 6, m.Value)
 	b = wire.AppendUint(b, 8, m.Lease)
 	b = wire.AppendUint(b, 9, uint64(m.TtlMs))
+	b = wire.AppendBool(b, 10, m.Held)
+	for _, s := range m.Steps {
+		b = appendStepAnswer(b, 11, s)
+	}
 	b = wire.AppendUint(b, 12, m.Epoch)
 	b = wire.AppendUint(b, 13, m.Deleted)
 	b = wire.AppendBool(b, 14, m.More)
+	return wire.End(b, start)
+}
+
+func appendStepAnswer(b []byte, f wire.Field, m *logpb.StepAnswer) []byte {
+	b, start := wire.Begin(b, f)
+	b = wire.AppendBool(b, 1, m.Found)
+	b = wire.AppendBytes(b, 2, m.Value)
+	b = wire.AppendUint(b, 3, m.Revision)
+	b = wire.AppendUint(b, 4, m.Replaced)
+	b = wire.AppendUint(b, 5, m.Lease)
+	b = wire.AppendUint(b, 6, uint64(m.RemainingMs))
 	return wire.End(b, start)
 }
 
@@ -118,33 +135,4 @@ func MayChange(b []byte, wanted func(key string) bool) bool {
 	r.Uint(2)
 	r.Uint(3)
 	return !r.Done()
-}
-
-// ParseBatch replaces m by the batch in b. Values may refer to b.
-func ParseBatch(b []byte, m *logpb.Batch) error {
-	r := wire.NewReader(b)
-	*m = logpb.Batch{Version: uint32(r.Uint(1))}
-	for encoded := r.Bytes(2); encoded != nil; encoded = r.Bytes(2) {
-		c := new(logpb.Command)
-		if err := parseCommand(encoded, c); err != nil {
-			return err
-		}
-		m.Commands = append(m.Commands, c)
-	}
-	m.LeaderMs, m.ElapsedMs, m.Term = int64(r.Uint(3)), int64(r.Uint(4)), r.Uint(5)
-	if r.Done() {
-		return nil
-	}
-	return proto.Unmarshal(b, m)
-}
-
-func parseCommand(b []byte, m *logpb.Command) error {
-	r := wire.NewReader(b)
-	m.Op, m.Key, m.Value = logpb.Command_Op(r.Uint(1)), r.Text(2), r.Bytes(3)
-	m.Session, m.Number, m.Lowest = r.Uint(7), r.Uint(8), r.Uint(9)
-	m.Deps, m.ManyGroups = r.Bytes(17), r.Bool(22)
-	if r.Done() {
-		return nil
-	}
-	return proto.Unmarshal(b, m)
 }

@@ -47,6 +47,21 @@ func FuzzBatch(f *testing.F) {
 	fuzzCodec(f, ParseBatch, &logpb.Batch{Version: 1, Commands: []*logpb.Command{put, put}, LeaderMs: 1 << 40})
 }
 
+func FuzzTxnBatch(f *testing.F) {
+	txn := &logpb.Txn{
+		If:   []*logpb.Compare{{Key: "c", Target: logpb.Compare_TARGET_VERSION, Relation: logpb.Compare_RELATION_LESS, Value: []byte("x"), Number: 7}},
+		Then: []*logpb.Step{{Op: logpb.Command_OP_PUT, Key: "k", Value: []byte("v"), Delta: -3, Lease: 5, TtlMs: 6, KeepTtl: true}, {}},
+		Else: []*logpb.Step{{Op: logpb.Command_OP_GET, Key: "e"}},
+	}
+	command := &logpb.Command{Op: logpb.Command_OP_TRANSACT, Txn: txn, Session: 2, Number: 4, Lowest: 3, Owner: "o"}
+	fuzzCodec(f, ParseBatch, &logpb.Batch{Version: 1, Commands: []*logpb.Command{command}})
+}
+
+func FuzzTxnAnswers(f *testing.F) {
+	steps := []*logpb.StepAnswer{{Found: true, Value: []byte("v"), Revision: 3, Replaced: 2, Lease: 4, RemainingMs: 5}, {}}
+	fuzzCodec(f, nil, &logpb.Answers{Answers: []*logpb.Answer{{Number: 1, Revision: 3, Held: true, Steps: steps, Epoch: 6}}})
+}
+
 func TestMayChangeLooksAtEveryEvent(t *testing.T) {
 	other := &logpb.ChangeEvent{Key: "other", Deleted: true, Expired: true, Value: []byte("v"), Replaced: 1, Version: 2, Lease: 3}
 	for _, c := range []struct {
