@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/dialkv/dialkv/internal/decimal"
 	"github.com/dialkv/dialkv/internal/engine"
@@ -22,8 +23,7 @@ const maxLeaderMS = int64(1)<<62 - 1
 // one batch. Each command sees the changes of those before it.
 type tx struct {
 	s        *state
-	records  map[string]written
-	deleted  map[string]int // sizes of the rows of deleted records
+	records  map[string]*written
 	shared   sharedValues
 	sessions map[uint64]bool    // that have changed; one that state.sessions lacks was deleted
 	answers  map[answerRow]bool // rows that have changed
@@ -38,15 +38,17 @@ type tx struct {
 	err      error     // the commands cannot be applied
 }
 
-// written is what a transaction has written to a key.
+// written is what a transaction has written to a key. One allocation holds the record and the event.
 type written struct {
-	record *logpb.Record  // nil: deleted
+	record logpb.Record // empty if the key was deleted
+	event  logpb.ChangeEvent
 	value  engine.ValueID // the row of the value, if it has one of its own
+	freed  int            // the size of the row, if the key was deleted
 }
 
 func (s *state) begin() *tx {
 	return &tx{
-		s: s, records: make(map[string]written), deleted: make(map[string]int),
+		s: s, records: make(map[string]*written),
 		sessions: make(map[uint64]bool), answers: make(map[answerRow]bool),
 		leases: make(map[uint64]bool), attached: make(map[attachment]bool),
 	}
@@ -56,11 +58,15 @@ func (s *state) begin() *tx {
 // order of their keys, which the engine inserts fastest.
 func (t *tx) commit() error {
 	b := t.s.space.Batch()
-	for _, key := range slices.Sorted(maps.Keys(t.records)) {
-		if w := t.records[key]; w.record == nil {
-			b.DeleteSized(t.s.key(keyRecord, []byte(key)), t.deleted[key])
+	writes := slices.AppendSeq(make([]*written, 0, len(t.records)), maps.Values(t.records))
+	slices.SortFunc(writes, func(a, b *written) int { return strings.Compare(a.event.Key, b.event.Key) })
+	rows := t.s.newRowEncoder(b)
+	defer rows.close()
+	for _, w := range writes {
+		if w.event.Deleted {
+			b.DeleteSized(t.s.key(keyRecord, []byte(w.event.Key)), w.freed)
 		} else {
-			t.setLinked(b, keyRecord, key, w.record, logcodec.RecordValues, w.value)
+			rows.setLinked(keyRecord, w.event.Key, &w.record, logcodec.RecordValues, w.value)
 		}
 	}
 	if t.cleared != nil {
@@ -69,15 +75,15 @@ func (t *tx) commit() error {
 	t.commitValues(b)
 	t.commitSessions(b)
 	t.commitLeases(b)
-	t.commitChanges(b)
+	t.commitChanges(rows)
 	t.s.setRow(b, keyState, "", t.s.meta)
 	t.s.size.Save(b)
 	if err := b.Commit(false); err != nil {
 		return err
 	}
-	for key, w := range t.records {
-		if !mutant.KeepStaleIndex || w.record.GetVersion() <= 1 {
-			t.s.index.set(key, w.meta())
+	for _, w := range writes {
+		if !mutant.KeepStaleIndex || w.record.Version <= 1 {
+			t.s.index.set(w.event.Key, w.meta())
 		}
 	}
 	return t.s.loadIndex()
@@ -90,7 +96,11 @@ func (t *tx) apply(batch *logpb.Batch) []*logpb.Answer {
 	}
 	n := len(batch.GetCommands())
 	if len(t.records) == 0 {
-		t.records, t.changes = make(map[string]written, n), slices.Grow(t.changes, n)
+		keys := n
+		for _, c := range batch.GetCommands() {
+			keys += len(c.Txn.GetThen())
+		}
+		t.records, t.changes = make(map[string]*written, keys), slices.Grow(t.changes, n)
 	}
 	answers := make([]*logpb.Answer, n)
 	for i, c := range batch.GetCommands() {
@@ -209,9 +219,7 @@ func (t *tx) changeTTL(c *logpb.Command) *logpb.Answer { return t.writeKey(c, va
 
 func (t *tx) delete(c *logpb.Command) *logpb.Answer {
 	revision := t.nextRevision()
-	answer := answerOf(t.remove(c.Key, revision, false))
-	answer.Revision = revision
-	return answer
+	return t.remove(c.Key, revision, false).answer(revision)
 }
 
 func (t *tx) increment(c *logpb.Command) *logpb.Answer {
@@ -226,26 +234,33 @@ func (t *tx) increment(c *logpb.Command) *logpb.Answer {
 	return answer
 }
 
-// answerOf returns the answer to a command that is a single step.
-func answerOf(step *logpb.StepAnswer) *logpb.Answer {
-	return &logpb.Answer{Revision: step.Revision, Replaced: step.Replaced, Found: step.Found}
+// replacement describes the record that a write has replaced or deleted. It is zero if there was none.
+type replacement struct {
+	found    bool
+	revision uint64 // 0 if the record was left as it is
+}
+
+// answer returns the answer to a command that consists of the write.
+func (r replacement) answer(revision uint64) *logpb.Answer {
+	return &logpb.Answer{Revision: revision, Replaced: r.revision, Found: r.found}
 }
 
 // remove deletes a key at a revision. If the key does not exist, it changes nothing.
-func (t *tx) remove(key string, revision uint64, expired bool) *logpb.StepAnswer {
+func (t *tx) remove(key string, revision uint64, expired bool) replacement {
 	was := t.recordMeta(key)
 	if !was.exists() {
-		return &logpb.StepAnswer{Revision: revision}
+		return replacement{}
 	}
 	t.detach(was.lease, key)
 	t.release(was)
-	t.records[key] = written{}
-	t.s.size.Add(key, -was.liveBytes(len(key)))
-	if t.deleted[key] = recordOverhead; !was.linked() {
-		t.deleted[key] += was.size
+	w := &written{event: logpb.ChangeEvent{Key: key, Deleted: true, Expired: expired, Replaced: was.modified}, freed: recordOverhead}
+	if !was.linked() {
+		w.freed += was.size
 	}
-	t.changed(revision, &logpb.ChangeEvent{Key: key, Deleted: true, Expired: expired, Replaced: was.modified})
-	return &logpb.StepAnswer{Found: true, Revision: revision, Replaced: was.modified}
+	t.records[key] = w
+	t.s.size.Add(key, -was.liveBytes(len(key)))
+	t.changed(revision, &w.event)
+	return replacement{true, was.modified}
 }
 
 // sum adds delta to the decimal integer of a record, which may be nil. If that fails, it returns the answer.
@@ -288,7 +303,10 @@ func conflictAnswer(c *logpb.Command, rec *logpb.Record, revision uint64) *logpb
 // record returns the record of the key with the changes of earlier commands, or nil.
 func (t *tx) record(key string) *logpb.Record {
 	if w, ok := t.records[key]; ok {
-		return w.record
+		if w.event.Deleted {
+			return nil
+		}
+		return &w.record
 	}
 	// The engine reads all older versions of a deleted key, of which a lock has many.
 	m, known, err := t.s.indexedMeta(key)
@@ -340,9 +358,10 @@ type recordMeta struct {
 // recordOverhead is about how many bytes the row of a record has beside its value.
 const recordOverhead = 16
 
-func (w written) meta() recordMeta {
-	rec := w.record
-	return recordMeta{rec.GetCreateRevision(), rec.GetModifyRevision(), rec.GetVersion(), rec.GetLease(), len(rec.GetValue()), w.value}
+func (w *written) meta() recordMeta { return metaOf(&w.record, w.value) }
+
+func metaOf(rec *logpb.Record, value engine.ValueID) recordMeta {
+	return recordMeta{rec.CreateRevision, rec.ModifyRevision, rec.Version, rec.Lease, len(rec.Value), value}
 }
 
 // decodeMeta describes the record in a row. It does not read a linked value.
@@ -351,12 +370,15 @@ func decodeMeta(row []byte) (recordMeta, error) {
 	if err != nil {
 		return recordMeta{}, err
 	}
-	rec, err := decodeRecord(row)
-	m := written{record: rec}.meta()
-	if len(links) > 0 {
-		m.value = links[0].Value
+	var rec logpb.Record
+	if err := logcodec.PeekRecord(row, &rec); err != nil {
+		return recordMeta{}, corruptRecord(err)
 	}
-	return m, err
+	var value engine.ValueID
+	if len(links) > 0 {
+		value = links[0].Value
+	}
+	return metaOf(&rec, value), nil
 }
 
 func (m recordMeta) linked() bool { return m.value != engine.ValueID{} }

@@ -36,7 +36,7 @@ func (t *tx) importKeys(c *logpb.Command) *logpb.Answer {
 			continue
 		}
 		w.write(&logpb.Step{Op: logpb.Command_OP_PUT, Key: k.Key, TtlMs: k.TtlMs}, t.recordMeta(k.Key), value{bytes: k.Values[0].Value})
-		rec := t.records[k.Key].record
+		rec := &t.records[k.Key].record
 		rec.CreateRevision, rec.ModifyRevision = cmp.Or(k.CreateRevision, w.revision), cmp.Or(k.ModifyRevision, w.revision)
 		rec.Version = cmp.Or(k.Version, 1)
 	}

@@ -23,7 +23,12 @@ type Change struct {
 // changed adds an event to a revision, which must be the last one or a new one.
 func (t *tx) changed(revision uint64, e *logpb.ChangeEvent) {
 	if n := len(t.changes); n == 0 || t.changes[n-1].Revision != revision {
-		t.changes = append(t.changes, Change{revision, &logpb.Change{LeaderMs: t.s.meta.LeaderMs}})
+		first := new(struct { // allocated together, because most changes have one event
+			change logpb.Change
+			events [1]*logpb.ChangeEvent
+		})
+		first.change.LeaderMs, first.change.Events = t.s.meta.LeaderMs, first.events[:0]
+		t.changes = append(t.changes, Change{revision, &first.change})
 	}
 	c := t.changes[len(t.changes)-1]
 	c.Events = append(c.Events, e)
@@ -43,10 +48,11 @@ func (t *tx) trimHistory(below uint64) *logpb.Answer {
 	return &logpb.Answer{Revision: t.s.meta.Revision}
 }
 
-func (t *tx) commitChanges(b *engine.Batch) {
+func (t *tx) commitChanges(rows rowEncoder) {
+	b := rows.batch
 	before := b.Len()
 	for _, c := range t.changes {
-		t.setLinked(b, keyChange, string(numberKey(c.Revision)), c.Change, logcodec.ChangeValues, t.shared.inChanges[c.Revision]...)
+		rows.setLinked(keyChange, string(numberKey(c.Revision)), c.Change, logcodec.ChangeValues, t.shared.inChanges[c.Revision]...)
 	}
 	t.s.space.Appended(t.s.key(keyChange, nil), b.Len()-before)
 	if t.trim > 0 {

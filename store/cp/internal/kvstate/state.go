@@ -106,23 +106,36 @@ func (s *state) key(kind byte, key []byte) []byte {
 }
 
 // numberKey returns the key of a row that has a number instead of a name.
-func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
+func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(make([]byte, 0, 8), n) }
 
 // setRow stores a message in the current generation.
 func (s *state) setRow(b *engine.Batch, kind byte, key string, m proto.Message) {
-	encodeRow(s.gen, kind, key, m, b.Set)
+	e := s.newRowEncoder(b)
+	defer e.close()
+	b.Set(e.encode(kind, key, m))
 }
 
-// encodeRow passes the key and the value of a row to set, which must not keep them.
-func encodeRow(gen uint64, kind byte, key string, m proto.Message, set func(key, row []byte)) {
-	buffer := rowBuffers.Get().(*[]byte)
-	defer rowBuffers.Put(buffer)
-	row := appendKey((*buffer)[:0], gen, kind, key)
-	*buffer = logcodec.Append(row, m)
-	set(row, (*buffer)[len(row):])
+// rowEncoder encodes rows of one generation for a batch. It must be closed.
+type rowEncoder struct {
+	batch  *engine.Batch
+	gen    uint64
+	buffer *[]byte
 }
 
 var rowBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+func (s *state) newRowEncoder(b *engine.Batch) rowEncoder {
+	return rowEncoder{b, s.gen, rowBuffers.Get().(*[]byte)}
+}
+
+func (e rowEncoder) close() { rowBuffers.Put(e.buffer) }
+
+// encode returns the key and the value of a row, which are valid until the next call.
+func (e rowEncoder) encode(kind byte, name string, m proto.Message) (key, row []byte) {
+	key = appendKey((*e.buffer)[:0], e.gen, kind, name)
+	*e.buffer = logcodec.Append(key, m)
+	return key, (*e.buffer)[len(key):]
+}
 
 // appendKey appends the key of a row of a generation.
 func appendKey(b []byte, gen uint64, kind byte, key string) []byte {

@@ -19,13 +19,17 @@ func (t *tx) transact(c *logpb.Command) *logpb.Answer {
 	if held {
 		steps = c.Txn.GetThen()
 	}
-	if refused := t.refuses(steps); refused != nil {
-		return refused
+	if mayBeRefused(steps) {
+		if refused := t.refuses(steps); refused != nil {
+			return refused
+		}
 	}
 	w := t.newWriter(c, countTTLs(steps))
-	answer := &logpb.Answer{Revision: w.revision, Held: held}
-	for _, s := range steps {
-		answer.Steps = append(answer.Steps, w.step(s))
+	answer := &logpb.Answer{Revision: w.revision, Held: held, Steps: make([]*logpb.StepAnswer, len(steps))}
+	results := make([]logpb.StepAnswer, len(steps))
+	for i, s := range steps {
+		answer.Steps[i] = &results[i]
+		w.step(s, answer.Steps[i])
 	}
 	answer.Lease, answer.TtlMs = w.made.GetId(), w.made.GetTtlMs()
 	return answer
@@ -88,13 +92,27 @@ func (t *tx) compare(x *logpb.Compare) bool {
 	return false
 }
 
+// mayBeRefused reports whether the steps need the check of refuses, which takes about as long as they do. Puts and
+// deletes without a lease or a TTL can be done in any state, if they are not too large.
+func mayBeRefused(steps []*logpb.Step) bool {
+	size := 0
+	for _, s := range steps {
+		if (s.Op != logpb.Command_OP_PUT && s.Op != logpb.Command_OP_DELETE) || s.Lease != 0 || s.TtlMs != 0 {
+			return true
+		}
+		size += len(s.Key) + len(s.Value)
+	}
+	return size > store.MaxRequest
+}
+
 // refuses simulates the steps. It returns the answer if one of them cannot be done, and otherwise
 // nil.
 func (t *tx) refuses(steps []*logpb.Step) *logpb.Answer {
 	p := &simulation{t: t, keys: make(map[string]simulatedKey), attached: make(map[uint64]int)}
 	for i, s := range steps {
 		refused := p.step(s)
-		if refused = cmp.Or(refused, tooLarge("write", p.written, store.MaxRequest)); refused != nil {
+		refused = cmp.Or(refused, tooLarge("write", p.written, store.MaxRequest))
+		if refused != nil {
 			refused.Msg = fmt.Sprintf("step %d, key %q: %s", i+1, s.Key, refused.Msg)
 			return refused
 		}
@@ -152,7 +170,7 @@ func (p *simulation) step(s *logpb.Step) (refused *logpb.Answer) {
 	case logpb.Command_OP_PUT:
 		k.record, k.size = &logpb.Record{Value: s.Value}, len(s.Value)
 	}
-	if doesNothing(s, k.recordMeta) && !changed { // after a change the key may have a lease that the simulation lacks
+	if doesNothing(s, &k.recordMeta) && !changed { // after a change the key may have a lease that the simulation lacks
 		return nil
 	}
 	p.written += len(s.Key) + k.size
@@ -161,13 +179,14 @@ func (p *simulation) step(s *logpb.Step) (refused *logpb.Answer) {
 
 // write simulates what a step does to the lease of a key, and notes the key. k has the new value.
 func (p *simulation) write(s *logpb.Step, k simulatedKey) (refused *logpb.Answer) {
-	lease, own := leaseAfter(s, k.recordMeta)
+	lease, own := leaseAfter(s, &k.recordMeta)
 	if own {
 		p.leases++
 		refused = p.t.tooManyLeases(p.leases)
 	}
 	refused = cmp.Or(refused, p.attach(k.lease, lease))
-	if k.lease = lease; !changesOnlyTTL(s) {
+	k.lease = lease
+	if !changesOnlyTTL(s) {
 		k.version++
 	}
 	p.keys[s.Key] = k
@@ -197,10 +216,13 @@ func (p *simulation) attach(from, to uint64) *logpb.Answer {
 	return nil
 }
 
-func (w *writer) step(s *logpb.Step) *logpb.StepAnswer {
+// step does a step, and fills in its empty answer.
+func (w *writer) step(s *logpb.Step, answer *logpb.StepAnswer) {
+	var old replacement
 	switch s.Op {
 	case logpb.Command_OP_GET:
-		return w.get(s.Key)
+		w.get(s.Key, answer)
+		return
 	case logpb.Command_OP_PUT:
 		v := w.shared.valueOf(s)
 		if mutant.AppendTwice {
@@ -208,26 +230,25 @@ func (w *writer) step(s *logpb.Step) *logpb.StepAnswer {
 				v = value{bytes: slices.Concat(v.bytes, v.bytes[len(old):])}
 			}
 		}
-		return w.write(s, w.recordMeta(s.Key), v)
+		old = w.write(s, w.recordMeta(s.Key), v)
 	case logpb.Command_OP_SET_TTL, logpb.Command_OP_REMOVE_TTL:
-		return w.write(s, w.recordMeta(s.Key), value{})
+		old = w.write(s, w.recordMeta(s.Key), value{})
 	case logpb.Command_OP_DELETE:
-		return w.remove(s.Key, w.revision, false)
+		old = w.remove(s.Key, w.revision, false)
 	case logpb.Command_OP_INCREMENT:
-		total, _ := sum(w.record(s.Key), s.Delta) // refuses has checked this step
-		answer := w.write(s, w.recordMeta(s.Key), value{bytes: total})
-		answer.Value = total
-		return answer
+		answer.Value, _ = sum(w.record(s.Key), s.Delta) // refuses has checked this step
+		old = w.write(s, w.recordMeta(s.Key), value{bytes: answer.Value})
+	default:
+		w.err = fmt.Errorf("cp: the log holds step %v, which this release does not know", s.Op)
 	}
-	w.err = fmt.Errorf("cp: the log holds step %v, which this release does not know", s.Op)
-	return &logpb.StepAnswer{}
+	answer.Found, answer.Replaced = old.found, old.revision
+	answer.Revision = w.revision
 }
 
-func (t *tx) get(key string) *logpb.StepAnswer {
+func (t *tx) get(key string, answer *logpb.StepAnswer) {
 	rec := t.record(key)
-	answer := &logpb.StepAnswer{Found: rec != nil, Value: bytes.Clone(rec.GetValue()), Revision: rec.GetModifyRevision()}
+	*answer = logpb.StepAnswer{Found: rec != nil, Value: bytes.Clone(rec.GetValue()), Revision: rec.GetModifyRevision()}
 	if l := t.s.leases[rec.GetLease()]; l != nil {
 		answer.Lease, answer.RemainingMs = l.Id, max(1, t.s.timeLeft(l).Milliseconds())
 	}
-	return answer
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -30,6 +29,9 @@ type value struct {
 
 func (v value) linked() bool { return v.id != engine.ValueID{} }
 
+// keyWrite is a command or a step.
+type keyWrite interface{ GetValue() []byte }
+
 // sharedValues holds what a transaction does with values that have rows of their own.
 type sharedValues struct {
 	inLog     map[keyWrite]engine.ValueID // the rows that the log has stored for commands and steps
@@ -39,7 +41,13 @@ type sharedValues struct {
 }
 
 // valueOf returns the value that a command or a step puts.
-func (s *sharedValues) valueOf(x keyWrite) value { return value{x.GetValue(), s.inLog[x]} }
+func (s *sharedValues) valueOf(x keyWrite) value {
+	v := value{bytes: x.GetValue()}
+	if len(v.bytes) >= engine.LargeValue {
+		v.id = s.inLog[x]
+	}
+	return v
+}
 
 // addEvent notes the value of the next event of a revision.
 func (s *sharedValues) addEvent(revision uint64, v value) {
@@ -97,7 +105,10 @@ func largeWrites(batch *logpb.Batch) (writes []keyWrite) {
 	}
 	for _, c := range batch.GetCommands() {
 		add(c)
-		for _, step := range slices.Concat(c.Txn.GetThen(), c.Txn.GetElse()) {
+		for _, step := range c.Txn.GetThen() {
+			add(step)
+		}
+		for _, step := range c.Txn.GetElse() {
 			add(step)
 		}
 	}
@@ -106,16 +117,19 @@ func largeWrites(batch *logpb.Batch) (writes []keyWrite) {
 
 // setLinked stores a message with links in place of the values that have a row. ids belong to its large
 // values, in order; that of a value without a row is zero.
-func (t *tx) setLinked(b *engine.Batch, kind byte, key string, m proto.Message, fields engine.Fields, ids ...engine.ValueID) {
-	encodeRow(t.s.gen, kind, key, m, func(key, row []byte) {
-		var links []engine.Link
-		for i, l := range fields.Links(row, 0) {
-			if ids[i] != (engine.ValueID{}) {
-				links = append(links, engine.Link{At: l.At, Size: l.Size, Value: ids[i]})
-			}
+func (e rowEncoder) setLinked(kind byte, name string, m proto.Message, fields engine.Fields, ids ...engine.ValueID) {
+	key, row := e.encode(kind, name, m)
+	if len(ids) == 0 || len(row) <= engine.LargeValue {
+		e.batch.Set(key, row)
+		return
+	}
+	var links []engine.Link
+	for i, l := range fields.Links(row, 0) {
+		if ids[i] != (engine.ValueID{}) {
+			links = append(links, engine.Link{At: l.At, Size: l.Size, Value: ids[i]})
 		}
-		b.SetLinked(key, row, links)
-	})
+	}
+	e.batch.SetLinked(key, row, links)
 }
 
 func (t *tx) commitValues(b *engine.Batch) {
@@ -144,7 +158,8 @@ func (s *state) releaseReplaced() (done bool, err error) {
 	lo, hi, n := s.key(keyReplaced, nil), s.key(keyReplaced, numberKey(s.meta.History)), 0
 	var failed error
 	for key, row := range view.Scan(lo, hi, &failed) {
-		if n++; n > releaseStep {
+		n++
+		if n > releaseStep {
 			hi = bytes.Clone(key)
 			break
 		}

@@ -83,11 +83,15 @@ func (v *View) Items(q store.Query) ([]store.Item, error) {
 	if err != nil || !found {
 		return nil, err
 	}
-	item := itemOf(q.Key, rec)
+	one := new(struct { // allocated together
+		item  [1]store.Item
+		value [1][]byte
+	})
+	one.item[0] = itemOf(q.Key, rec)
 	if !q.KeysOnly {
-		item.Values = [][]byte{rec.Value}
+		one.item[0].Values = append(one.value[:0], rec.Value)
 	}
-	return []store.Item{item}, nil
+	return one.item[:], nil
 }
 
 // itemOf returns the item of a record without its value.

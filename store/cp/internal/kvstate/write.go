@@ -4,37 +4,27 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 )
 
-// keyWrite is a command or a step that writes one key.
-type keyWrite interface {
-	GetOp() logpb.Command_Op
-	GetKey() string
-	GetValue() []byte
-	GetLease() uint64
-	GetTtlMs() int64
-	GetKeepTtl() bool
-}
-
 // changesOnlyTTL reports whether a write leaves the value of its key as it is.
-func changesOnlyTTL(x keyWrite) bool {
-	return x.GetOp() == logpb.Command_OP_SET_TTL || x.GetOp() == logpb.Command_OP_REMOVE_TTL
+func changesOnlyTTL(s *logpb.Step) bool {
+	return s.Op == logpb.Command_OP_SET_TTL || s.Op == logpb.Command_OP_REMOVE_TTL
 }
 
 // doesNothing reports whether a write sets the TTL of an absent key, or removes one that the key lacks.
-func doesNothing(x keyWrite, was recordMeta) bool {
-	return changesOnlyTTL(x) && (!was.exists() || was.lease == 0 && x.GetTtlMs() == 0)
+func doesNothing(s *logpb.Step, was *recordMeta) bool {
+	return changesOnlyTTL(s) && (!was.exists() || (was.lease == 0 && s.TtlMs == 0))
 }
 
 // leaseAfter returns the lease that a key has after a write, or true if a lease must be made for it.
-func leaseAfter(x keyWrite, was recordMeta) (lease uint64, own bool) {
+func leaseAfter(s *logpb.Step, was *recordMeta) (lease uint64, own bool) {
 	switch {
-	case doesNothing(x, was), x.GetKeepTtl() && was.exists():
+	case doesNothing(s, was), s.KeepTtl && was.exists():
 		return was.lease, false
-	case x.GetTtlMs() > 0:
+	case s.TtlMs > 0:
 		return 0, true
-	case x.GetOp() == logpb.Command_OP_INCREMENT:
+	case s.Op == logpb.Command_OP_INCREMENT:
 		return was.lease, false
 	}
-	return x.GetLease(), false
+	return s.Lease, false
 }
 
 // writer applies the writes of one command, which has been checked, at one revision.
@@ -57,13 +47,14 @@ func (t *tx) newWriter(c *logpb.Command, ttls int) writer {
 // writeKey applies a command that writes one key.
 func (t *tx) writeKey(c *logpb.Command, v value) *logpb.Answer {
 	was := t.recordMeta(c.Key)
-	if _, own := leaseAfter(c, was); own {
+	step := &logpb.Step{Op: c.Op, Key: c.Key, Lease: c.Lease, TtlMs: c.TtlMs, KeepTtl: c.KeepTtl}
+	if _, own := leaseAfter(step, &was); own {
 		if refused := t.tooManyLeases(1); refused != nil {
 			return refused
 		}
 	}
 	w := t.newWriter(c, 1)
-	answer := answerOf(w.write(c, was, v))
+	answer := w.write(step, was, v).answer(w.revision)
 	if c.Grant && w.made != nil {
 		w.made.Own = false
 		t.allowExtension(w.made, c)
@@ -72,36 +63,40 @@ func (t *tx) writeKey(c *logpb.Command, v value) *logpb.Answer {
 	return answer
 }
 
-// write replaces the record of a key, which was describes. It ignores v if x changes only the TTL.
-func (w *writer) write(x keyWrite, was recordMeta, v value) *logpb.StepAnswer {
-	key := x.GetKey()
+// write replaces the record of a key, which was describes. It ignores v if s changes only the TTL.
+func (w *writer) write(s *logpb.Step, was recordMeta, v value) replacement {
+	key := s.Key
 	switch {
-	case doesNothing(x, was):
-		return &logpb.StepAnswer{Found: was.exists(), Revision: w.revision}
-	case changesOnlyTTL(x):
+	case doesNothing(s, &was):
+		return replacement{found: was.exists()}
+	case changesOnlyTTL(s):
 		// The new record takes over the link of the old one, so the value is neither released nor claimed.
 		v = value{w.record(key).GetValue(), was.value}
 	default:
 		w.release(was)
 		w.shared.claim(v)
 	}
-	lease, own := leaseAfter(x, was)
+	lease, own := leaseAfter(s, &was)
 	if own {
-		lease = w.ownLease(x.GetTtlMs())
+		lease = w.ownLease(s.TtlMs)
 	}
 	if was.lease != lease {
 		w.detach(was.lease, key)
 		w.attach(lease, key)
 	}
-	next := &logpb.Record{Value: v.bytes, CreateRevision: w.revision, ModifyRevision: w.revision, Version: was.version + 1, Lease: lease}
-	if was.exists() {
-		next.CreateRevision = was.created
+	next := &written{
+		record: logpb.Record{Value: v.bytes, CreateRevision: w.revision, ModifyRevision: w.revision, Version: was.version + 1, Lease: lease},
+		event:  logpb.ChangeEvent{Key: key, Value: v.bytes, Replaced: was.modified, Version: was.version + 1, Lease: lease},
+		value:  v.id,
 	}
-	w.records[key] = written{next, v.id}
+	if was.exists() {
+		next.record.CreateRevision = was.created
+	}
+	w.records[key] = next
 	w.s.size.Add(key, len(key)+len(v.bytes)-was.liveBytes(len(key)))
 	w.shared.addEvent(w.revision, v)
-	w.changed(w.revision, &logpb.ChangeEvent{Key: key, Value: v.bytes, Replaced: was.modified, Version: next.Version, Lease: lease})
-	return &logpb.StepAnswer{Found: was.exists(), Revision: w.revision, Replaced: was.modified}
+	w.changed(w.revision, &next.event)
+	return replacement{was.exists(), was.modified}
 }
 
 // ownLease makes a lease for the TTL of a key, and returns its ID. The lease ends as soon as it has no key.
