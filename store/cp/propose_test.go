@@ -8,6 +8,8 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -130,4 +132,45 @@ func TestLeaderClockGoesOnAtTheMonotonicPace(t *testing.T) {
 	want(2_000_001, 2_000_001)
 	mono += time.Second
 	want(2_000_001, 2_001_001)
+}
+
+// The requests of a client's stream share a timer at first. That must change neither when nor how a write ends.
+func TestWriteWithASharedTimerEndsOnTime(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		timeout, canceled, advances, want time.Duration
+	}{
+		"canceled at once":      {timeout: time.Second, canceled: ms, want: ms},
+		"canceled later":        {timeout: time.Second, canceled: 600 * ms, want: 600 * ms},
+		"short deadline":        {timeout: 30 * ms, want: 30 * ms},
+		"no progress":           {timeout: time.Second, want: time.Second},
+		"slow and then stalled": {timeout: time.Second, advances: 700 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			took := func(parent func(context.Context) context.Context) (d time.Duration) {
+				linktest.Bubble(t, func(t *testing.T) {
+					began := time.Now()
+					ctx := deadline.Soft(parent(t.Context()), c.timeout)
+					defer ctx.Free()
+					p := newPending(ctx, &logpb.Command{Op: logpb.Command_OP_PUT, Key: "k"})
+					p.began, p.progress = began, new(stall.Progress)
+					if c.canceled > 0 {
+						time.AfterFunc(c.canceled, ctx.End)
+					}
+					if c.advances > 0 {
+						time.AfterFunc(c.advances, p.progress.Note)
+					}
+					if _, err := (&proposer{queue: newQueue(nil)}).await(ctx, p); !errors.Is(err, store.Unavailable) {
+						t.Errorf("%v, want Unavailable", err)
+					}
+					d = time.Since(began)
+				})
+				return d
+			}
+			shared, alone := took(deadline.Share), took(context.WithoutCancel)
+			if shared != alone || (c.want > 0 && shared != c.want) || (c.advances > 0 && shared <= c.timeout) {
+				t.Errorf("it ended after %v, and with timers of its own after %v", shared, alone)
+			}
+		})
+	}
 }

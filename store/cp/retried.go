@@ -61,6 +61,7 @@ func (l *largeWrites) awaitFirst(ctx context.Context, c *pending) (outcome, bool
 	}
 	c.stage.Store(abandoned)
 	deadline.Extend(ctx) // a retry may have too little time left to see any progress
+	defer c.extendDeadline(ctx)()
 	w := first.(*largeWrite)
 	select {
 	case <-w.done:

@@ -10,12 +10,10 @@ import (
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
-	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
-	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 )
 
 // Write replicates c through the leader, which must be this replica, and returns when a majority
@@ -30,11 +28,11 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 			err = r.opError(r.group.Redirect(ctx, err), c.Name())
 		}
 	}()
-	if err := r.admit(ctx, c); err != nil {
+	if err := r.admit(ctx, &c); err != nil {
 		return result, err
 	}
 	began := time.Now()
-	command := commandOf(c)
+	command := commandOf(&c)
 	command.Grant = c.Enqueue && r.cfg.Version.Allows(clusterversion.LockLeases)
 	command.Extendable = (command.Grant || c.Op == store.Grant || c.Op == store.KeepAlive) && r.cfg.Version.Allows(clusterversion.LeaseExtensions)
 	if c.Op == store.KeepAlive && command.Extendable && c.Request.Number == 0 {
@@ -54,7 +52,7 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 			return result, err
 		}
 	}
-	defer deadline.ExtendWhile(ctx, func(began time.Time) bool { return r.Progress().Advancing(began, raftgroup.MaxSilence) })()
+	p.began, p.progress = began, r.Progress()
 	answer, err := r.proposer.await(ctx, p)
 	if err != nil {
 		return result, err
@@ -117,14 +115,14 @@ func (r *Replica) addAhead(ctx context.Context, key string, result *store.Result
 }
 
 // admit returns an error if this replica cannot write c now. Then nothing was done.
-func (r *Replica) admit(ctx context.Context, c store.Command) error {
+func (r *Replica) admit(ctx context.Context, c *store.Command) error {
 	if err := checkCommand(c); err != nil {
 		return err
 	}
 	if err := r.group.CheckLeader(ctx); err != nil {
 		return err
 	}
-	if f, ok := clusterversion.NeededBy(c); ok && !r.cfg.Version.Allows(f) {
+	if f, ok := clusterversion.NeededBy(*c); ok && !r.cfg.Version.Allows(f) {
 		return f.Refusal()
 	}
 	// The session may have seen the group before it was restored. A leader has everything else that
@@ -145,7 +143,7 @@ func (r *Replica) admit(ctx context.Context, c store.Command) error {
 }
 
 // checkCommand returns an error if c is invalid, or has options of ap keyspaces.
-func checkCommand(c store.Command) error {
+func checkCommand(c *store.Command) error {
 	if c.W != store.WDefault {
 		return &store.Error{Code: store.Unsupported, Msg: "w applies only to ap keyspaces; this one is cp, and always writes to a majority", Try: "the same write without the option w"}
 	}
@@ -210,7 +208,7 @@ var relations = map[store.Relation]logpb.Compare_Relation{
 func ttlMS(ttl time.Duration) int64 { return (ttl + time.Millisecond - 1).Milliseconds() }
 
 // commandOf returns c as it is stored in the log.
-func commandOf(c store.Command) *logpb.Command {
+func commandOf(c *store.Command) *logpb.Command {
 	out := &logpb.Command{
 		Op: ops[c.Op], Key: c.Key, Value: c.Value,
 		Condition: conditions[c.If.Kind], ExpectValue: c.If.Value, ExpectRevision: c.If.Revision,
@@ -236,9 +234,10 @@ func txnOf(t *store.Txn) *logpb.Txn {
 }
 
 func stepsOf(steps []store.Step) []*logpb.Step {
-	var out []*logpb.Step
-	for _, s := range steps {
-		out = append(out, &logpb.Step{Op: ops[s.Op], Key: s.Key, Value: s.Value, Delta: s.Delta, Lease: s.Lease, TtlMs: ttlMS(s.TTL), KeepTtl: s.KeepTTL})
+	all, out := make([]logpb.Step, len(steps)), make([]*logpb.Step, len(steps))
+	for i, s := range steps {
+		all[i] = logpb.Step{Op: ops[s.Op], Key: s.Key, Value: s.Value, Delta: s.Delta, Lease: s.Lease, TtlMs: ttlMS(s.TTL), KeepTtl: s.KeepTTL}
+		out[i] = &all[i]
 	}
 	return out
 }
@@ -250,6 +249,7 @@ func resultOf(a *logpb.Answer, expiry *kvstate.Expiry) store.Result {
 		Lease: a.Lease, TTL: time.Duration(a.TtlMs) * time.Millisecond, Held: a.Held,
 		Deleted: a.Deleted, More: a.More,
 	}
+	r.Steps = slices.Grow(r.Steps, len(a.Steps))
 	for _, s := range a.Steps {
 		r.Steps = append(r.Steps, store.StepResult{
 			Found: s.Found, Value: s.Value, Revision: s.Revision, Replaced: s.Replaced, Remaining: remainingOf(s, expiry),
@@ -284,7 +284,7 @@ func tryFor(c store.Command, code store.Code) string {
 		return "nothing, if it was granted in this group: it has expired or was revoked"
 	case code == store.NotFound:
 		return "a new lease, granted in the group of the key"
-	case code == store.QuotaExceeded && (c.TTL > 0 || c.Txn != nil && slices.ContainsFunc(slices.Concat(c.Txn.Then, c.Txn.Else), hasTTL)):
+	case code == store.QuotaExceeded && (c.TTL > 0 || (c.Txn != nil && slices.ContainsFunc(slices.Concat(c.Txn.Then, c.Txn.Else), hasTTL))):
 		return "one lease for several keys, or revoke unused leases"
 	case code == store.QuotaExceeded:
 		return "a second lease for the other keys"

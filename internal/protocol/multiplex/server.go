@@ -82,7 +82,7 @@ func Serve(ctx context.Context, t Transport, h Handler, limit int, account *budg
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s := &server{
-		outbox: outbox{transport: t, account: account}, handler: h, ctx: ctx, inProgress: make(map[uint64]*deadline.Context),
+		outbox: outbox{transport: t, account: account}, handler: h, ctx: deadline.Share(ctx), inProgress: make(map[uint64]*deadline.Context),
 		slots: make(chan struct{}, limit), groups: make(chan []*Incoming), received: make(chan error, 1), done: make(chan struct{}),
 	}
 	s.start(&worker{next: s.receive, receives: true})
@@ -200,9 +200,7 @@ func (s *server) receiverServes() bool {
 // admit waits for a slot, and keeps the context of the request in case it is cancelled. Two requests
 // in progress with the same ID could not be told apart, so the second one ends the stream.
 func (s *server) admit(r *Incoming) error {
-	select {
-	case s.slots <- struct{}{}:
-	case <-s.ctx.Done():
+	if !deadline.Acquire(s.ctx, s.slots) {
 		r.Frame.Free()
 		return context.Cause(s.ctx)
 	}

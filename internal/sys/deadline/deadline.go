@@ -43,7 +43,10 @@ func Outer(ctx context.Context) context.Context {
 }
 
 // End cancels the context and frees its timer.
-func (c *Context) End() { c.start().cancel() }
+func (c *Context) End() {
+	c.start().cancel()
+	c.endQuiet()
+}
 
 // Free frees the timer. The context must not be used afterwards.
 func (c *Context) Free() {

@@ -110,11 +110,15 @@ func (c *Context) leave(d time.Duration) {
 // ExtendWhile calls advancing at each Poll, on another goroutine, and extends ctx if it returns true. began is the
 // time of this call. The caller must call stop, which does not wait for advancing.
 func ExtendWhile(ctx context.Context, advancing func(began time.Time) bool) (stop func()) {
+	return ExtendSince(ctx, time.Now(), advancing)
+}
+
+// ExtendSince is ExtendWhile for a wait that began earlier.
+func ExtendSince(ctx context.Context, began time.Time, advancing func(began time.Time) bool) (stop func()) {
 	if !HasSoft(ctx) {
 		return func() {}
 	}
-	began := time.Now()
-	return repeat(Poll, func() time.Duration {
+	return repeat(Poll-time.Since(began), func() time.Duration {
 		if advancing(began) {
 			Extend(ctx)
 		}
