@@ -120,6 +120,7 @@ func (c *gaps) beginCommit(b rowBatch) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	var free keyRange // has no gap; most batches are sorted, so it saves the search for the next rows
 	for rows, checked := b.Reader(), false; ; {
 		kind, key, _, ok, err := rows.Next()
 		must(err)
@@ -127,9 +128,10 @@ func (c *gaps) beginCommit(b rowBatch) {
 		case !ok:
 			return
 		case kind != pebble.InternalKeyKindSet:
+		case checked && bytes.Compare(free.lo, key) <= 0 && (free.hi == nil || bytes.Compare(key, free.hi) < 0):
 		case checked || c.anyInGroup(key[:groupPrefixSize]):
 			checked = true
-			c.split(key)
+			free = keyRange{key, c.split(key)}
 		default:
 			return
 		}
@@ -142,23 +144,28 @@ func (c *gaps) anyInGroup(prefix []byte) bool {
 	return i < len(c.list) && bytes.HasPrefix(c.list[i].lo, prefix)
 }
 
-// split removes a key from the gap that contains it, if there is one. The caller holds mu.
-func (c *gaps) split(key []byte) {
+// split removes a key from the gap that contains it, if there is one. It returns a key up to which there is no
+// further gap, or nil if none follows. The caller holds mu.
+func (c *gaps) split(key []byte) (next []byte) {
 	i := c.search(key)
-	if i == len(c.list) || bytes.Compare(key, c.list[i].lo) < 0 {
-		return
+	if i == len(c.list) {
+		return nil
+	}
+	if bytes.Compare(key, c.list[i].lo) < 0 {
+		return c.list[i].lo
 	}
 	if mutant.SkipNewRows && binary.BigEndian.Uint64(key) != store.CatalogKeyspace { // or no cluster would start
-		return
+		return key
 	}
 	g, after := c.list[i], successor(key)
 	g.splits++
 	parts := []gap{g, g}
 	parts[0].hi, parts[0].cutHi = after[:len(key)], true
 	parts[1].lo, parts[1].cutLo = after, true
-	parts = slices.DeleteFunc(parts, func(p gap) bool { return p.empty() || p.cutLo && p.cutHi && p.splits > maxSplits })
+	parts = slices.DeleteFunc(parts, func(p gap) bool { return p.empty() || (p.cutLo && p.cutHi && p.splits > maxSplits) })
 	c.list = slices.Replace(c.list, i, i+1, parts...)
 	c.shrink()
+	return key
 }
 
 // shrink drops every second gap if there are too many. The caller holds mu.

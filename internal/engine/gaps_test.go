@@ -189,3 +189,24 @@ func TestWrongGapFailsACheckedEngine(t *testing.T) {
 		t.Errorf("the scan returns %v, and the engine %v", err, s.e.Err())
 	}
 }
+
+func TestBatchInAnyOrderSplitsEveryGapOfItsRows(t *testing.T) {
+	for seed := range uint64(50) {
+		s := gapSpace(t, Config{})
+		for _, lo := range []int{3, 8, 9, 15} {
+			s.e.gaps.list = append(s.e.gaps.list, gap{keyRange: keyRange{s.key(rowKey(lo)), s.key(rowKey(lo + 1 + lo%2))}})
+		}
+		s.e.gaps.any.Store(true)
+		b, rows := s.Batch(), rand.New(rand.NewPCG(seed, 0)).Perm(20)[:8]
+		for _, n := range rows {
+			b.Set(rowKey(n), nil)
+		}
+		commit(t, b)
+		for _, n := range rows {
+			key := s.key(rowKey(n))
+			if first, end := s.e.gaps.within(keyRange{key, successor(key)}); first != end {
+				t.Errorf("after the rows %v, row %d is in a gap", rows, n)
+			}
+		}
+	}
+}
