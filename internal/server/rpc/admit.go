@@ -251,10 +251,11 @@ type lane struct {
 	w        store.W
 }
 
-// admittedWrite executes a write once it can finish in time. A retry does not wait, because its caller needs the outcome.
-func (s *kv) admittedWrite(ctx context.Context, at *place, c store.Command, deps token.Deps, work admission.Work) (result store.Result, err error) {
+// admittedWrite executes a write once it can finish in time, and sets the empty result. A retry does not wait, because
+// its caller needs the outcome.
+func (s *kv) admittedWrite(ctx context.Context, at *place, c *store.Command, deps token.Deps, work admission.Work, result *store.Result) (err error) {
 	if work.Class.Urgent() || at.group == store.CatalogGroup {
-		return s.writeThroughGate(ctx, at, c, deps)
+		return s.writeThroughGate(ctx, at, c, deps, result)
 	}
 	l := lane{group: at.group, class: work.Class, w: c.W}
 	if work.Class == admission.LargeWrite {
@@ -266,10 +267,10 @@ func (s *kv) admittedWrite(ctx context.Context, at *place, c store.Command, deps
 		ticket = gate.Resume(ctx, work.Size)
 	} else if ticket, err = gate.Enter(ctx, work.Size); err != nil {
 		at.refused = ByLatency
-		return result, err
+		return err
 	}
-	defer func() { ticket.Done(work.SizeWith(&result), err) }()
+	defer func() { ticket.Done(work.SizeWith(result), err) }()
 	ctx, free := ticket.Watch(ctx)
 	defer free()
-	return s.writeThroughGate(ctx, at, c, deps)
+	return s.writeThroughGate(ctx, at, c, deps, result)
 }

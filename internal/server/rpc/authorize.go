@@ -24,7 +24,7 @@ import (
 // authorize is the one place that decides whether a request is served. It returns nil if the caller
 // has the rights to the target. Other nodes have all rights, and name the user for whom they ask, if
 // there is one.
-func (c Config) authorize(ctx context.Context, user string, need auth.Rights, of auth.Target) error {
+func (c *Config) authorize(ctx context.Context, user string, need auth.Rights, of auth.Target) error {
 	if c.Access == nil {
 		return nil
 	}
@@ -73,7 +73,7 @@ func (c Config) authorize(ctx context.Context, user string, need auth.Rights, of
 }
 
 // checkExpelled returns Denied if the call comes from a node that has left the cluster.
-func (c Config) checkExpelled(who caller) error {
+func (c *Config) checkExpelled(who caller) error {
 	if who.via == "" || c.Expelled == nil || !c.Expelled(who.via) {
 		return nil
 	}
@@ -92,7 +92,7 @@ func grantable(of auth.Target) string {
 }
 
 // authorizeRead checks the key or the whole range of a query.
-func (s *kv) authorizeRead(ctx context.Context, at *place, user string, q store.Query) error {
+func (s *kv) authorizeRead(ctx context.Context, at *place, user string, q *store.Query) error {
 	if s.cfg.Access == nil {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (s *kv) authorizeRead(ctx context.Context, at *place, user string, q store.
 	switch {
 	case q.Leases: // of any key
 	case q.Scan() && !mutant.M54:
-		of.Range = scan.RangeOf(q)
+		of.Range = scan.RangeOf(*q)
 	case q.Scan():
 		of.Key = max(q.Key, q.Prefix)
 	default:
@@ -138,11 +138,11 @@ func rightsOf(op store.Op) auth.Rights {
 
 // authorizeWrite checks every key of a command, and whether its session and its leases belong to the
 // caller. A condition that does not hold returns the value, so it needs the right to read.
-func (s *kv) authorizeWrite(ctx context.Context, at *place, user string, c store.Command) error {
+func (s *kv) authorizeWrite(ctx context.Context, at *place, user string, c *store.Command) error {
 	if s.cfg.Access == nil {
 		return nil
 	}
-	if err := checkSession(ctx, at, c); err != nil {
+	if err := checkSession(ctx, at, *c); err != nil {
 		return err
 	}
 	of := at.target()
@@ -152,19 +152,19 @@ func (s *kv) authorizeWrite(ctx context.Context, at *place, user string, c store
 	}
 	switch c.Op {
 	case store.Transact:
-		return cmp.Or(eachKey(c.Txn, allow), s.authorizeLeases(ctx, at, user, leasesOf(c)))
+		return cmp.Or(eachKey(c.Txn, allow), s.authorizeLeases(ctx, at, user, leasesOf(*c)))
 	case store.DeletePrefix:
 		of.Range = scan.RangeOf(store.Query{Prefix: c.Prefix})
 		return cmp.Or(s.cfg.authorize(ctx, user, auth.Write, of), eachKey(c.Txn, allow))
 	case store.OpenSession, store.CloseSession, store.Grant, store.KeepAlive, store.Revoke:
 		of.AnyKey = true // sessions and leases have no keys of their own
-		return cmp.Or(s.cfg.authorize(ctx, user, auth.Write, of), s.authorizeLeases(ctx, at, user, leasesOf(c)))
+		return cmp.Or(s.cfg.authorize(ctx, user, auth.Write, of), s.authorizeLeases(ctx, at, user, leasesOf(*c)))
 	}
 	need := rightsOf(c.Op)
 	if c.If.Kind != store.Always {
 		need |= auth.Read
 	}
-	return cmp.Or(allow(c.Key, need), s.authorizeLeases(ctx, at, user, leasesOf(c)))
+	return cmp.Or(allow(c.Key, need), s.authorizeLeases(ctx, at, user, leasesOf(*c)))
 }
 
 // eachKey calls allow with each key of a transaction until it returns an error.
@@ -195,7 +195,7 @@ type Audited struct {
 }
 
 // audit reports a call that changes the cluster.
-func (c Config) audit(ctx context.Context, method string, request any, err error) {
+func (c *Config) audit(ctx context.Context, method string, request any, err error) {
 	if r := requirements[method]; c.Audit == nil || r.rights&(auth.Admin|auth.Faults) == 0 && !r.audited {
 		return
 	}
@@ -256,7 +256,7 @@ func leaseOwner(ctx context.Context, user string) string {
 }
 
 // setOwner adds the owner of what a command creates.
-func (c Config) setOwner(ctx context.Context, user string, command *store.Command) {
+func (c *Config) setOwner(ctx context.Context, user string, command *store.Command) {
 	switch {
 	case c.Access == nil:
 	case command.Op == store.OpenSession:

@@ -121,7 +121,7 @@ func TestNewOperationNeedsBothRightsToItsKey(t *testing.T) {
 	for key, want := range map[string]error{"eu/1": nil, "us/1": store.Denied, "asia/1": store.Denied} {
 		step := store.Command{Op: store.Transact, Txn: &store.Txn{Then: []store.Step{{Op: op, Key: key}}}}
 		for _, c := range []store.Command{{Op: op, Key: key}, step} {
-			if err := s.authorizeWrite(ctx, at, "", c); !errors.Is(err, want) {
+			if err := s.authorizeWrite(ctx, at, "", &c); !errors.Is(err, want) {
 				t.Errorf("%v of %s: got %v, want %v", c.Op, key, err, want)
 			}
 		}
@@ -148,7 +148,7 @@ func BenchmarkAuthorize(b *testing.B) {
 	ctx := s.cfg.identify(grpcpeer.NewContext(b.Context(), &grpcpeer.Peer{Addr: link.Identity{User: "alice"}.Addr("10.0.0.9")}))
 	at := &place{keyspace: newFake().topology.Keyspaces[0]}
 	for b.Loop() {
-		err := cmp.Or(s.cfg.authorize(ctx, "", 0, auth.Target{}), s.authorizeRead(ctx, at, "", store.Query{Key: "eu/42"}))
+		err := cmp.Or(s.cfg.authorize(ctx, "", 0, auth.Target{}), s.authorizeRead(ctx, at, "", &store.Query{Key: "eu/42"}))
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -43,7 +43,7 @@ func callerOf(ctx context.Context) caller {
 }
 
 // identify returns a context with the caller.
-func (c Config) identify(ctx context.Context) context.Context {
+func (c *Config) identify(ctx context.Context) context.Context {
 	if c.Access == nil {
 		return ctx
 	}
@@ -63,7 +63,7 @@ func (c Config) identify(ctx context.Context) context.Context {
 
 // newCaller returns who has shown a certificate or sent a token. Each connection is identified by one of
 // them, so that nobody gets the rights of both.
-func (c Config) newCaller(shown link.Identity, token string) caller {
+func (c *Config) newCaller(shown link.Identity, token string) caller {
 	who := caller{node: shown.Node, via: shown.Node, user: shown.User, tableAtStart: c.Access()}
 	switch {
 	case token != "" && (shown.Node != "" || shown.User != ""):

@@ -99,7 +99,7 @@ func (f *feedServer) begin(ctx context.Context) (err error) {
 	if !f.open.GetAll() {
 		return &store.Error{Code: store.Invalid, Msg: "a feed begins with the position of a watch of all keys"}
 	}
-	if f.at, err = f.kv.find(ctx, f.open, ""); err != nil {
+	if err := f.kv.find(ctx, &f.at, f.open, ""); err != nil {
 		return err
 	}
 	if err := f.authorizeGroup(ctx); err != nil {
@@ -186,7 +186,8 @@ func (f *feedServer) openJoiner(ctx context.Context, join *kvpb.FeedJoin) (_ *fe
 	ctx, cancel := context.WithTimeout(ctx, joinWait)
 	defer cancel()
 	r := join.GetWatch()
-	at, err := f.kv.find(ctx, r, r.GetKey())
+	var at place
+	err = f.kv.find(ctx, &at, r, r.GetKey())
 	defer func() { at.traced(traced, err) }()
 	if err != nil {
 		return nil, err

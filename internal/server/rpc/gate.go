@@ -17,20 +17,22 @@ import (
 const gatePause = 5 * time.Millisecond
 
 // writeThroughGate is writeWithDeps, but waits while the replica is paused for a migration (ADR 0027).
-func (s *kv) writeThroughGate(ctx context.Context, at *place, c store.Command, deps token.Deps) (store.Result, error) {
+func (s *kv) writeThroughGate(ctx context.Context, at *place, c *store.Command, deps token.Deps, result *store.Result) error {
 	for pause := gatePause; ; pause *= 2 {
-		result, err := s.writeWithDeps(ctx, at, c, deps)
-		switch {
-		case errors.Is(err, store.ReadOnly):
+		err := s.writeWithDeps(ctx, at, c, deps, result)
+		if err == nil || (!errors.Is(err, store.ReadOnly) && !errors.Is(err, keycopy.Paused)) {
+			return err
+		}
+		*result = store.Result{}
+		if errors.Is(err, store.ReadOnly) {
 			lift := advice.Kvctl("keyspace", "alter", at.keyspace.Name, "--read-only=false")
-			return store.Result{}, advice.Format("%v", lift).On(storeerr.Copy(err))
-		case !errors.Is(err, keycopy.Paused):
-			return result, err
-		case sleep.For(ctx, pause) != nil:
-			return store.Result{}, err
+			return advice.Format("%v", lift).On(storeerr.Copy(err))
+		}
+		if sleep.For(ctx, pause) != nil {
+			return err
 		}
 		if _, err := s.node.Keyspace(ctx, at.keyspace.ID, at.keyspace.Name); err != nil {
-			return store.Result{}, err
+			return err
 		}
 	}
 }

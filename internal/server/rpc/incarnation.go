@@ -37,7 +37,7 @@ func checkIncarnation(ctx context.Context, own shard.Incarnation) error {
 }
 
 // checkCallIncarnation is checkIncarnation for the methods whose handlers do not check each request.
-func (c Config) checkCallIncarnation(ctx context.Context, method string) error {
+func (c *Config) checkCallIncarnation(ctx context.Context, method string) error {
 	if requirements[method].checkedByHandler {
 		return nil
 	}
@@ -47,7 +47,7 @@ func (c Config) checkCallIncarnation(ctx context.Context, method string) error {
 // refuseStranger answers a unary call that is meant for another cluster. A request for the topology
 // gets only the names of the cluster and the node. That needs no rights, because the caller's user may
 // not exist here.
-func (c Config) refuseStranger(method string, refusal error) (any, error) {
+func (c *Config) refuseStranger(method string, refusal error) (any, error) {
 	t := c.Node.Topology()
 	if method != kvpb.KV_Topology_FullMethodName || t.Cluster == "" {
 		return nil, refusal

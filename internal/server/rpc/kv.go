@@ -79,17 +79,17 @@ func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, batch *store.ReadBat
 	var at place
 	err := s.admit(ctx, &at, r, busy, false)
 	if err == nil {
-		at, err = s.find(ctx, r, key)
+		err = s.find(ctx, &at, r, key)
 	}
 	var q store.Query
 	if err == nil {
-		q, err = at.query(r)
+		err = at.query(r, &q)
 		q.Batch = batch
 	}
 	if err == nil {
-		err = s.authorizeRead(ctx, &at, r.GetUser(), q)
+		err = s.authorizeRead(ctx, &at, r.GetUser(), &q)
 	}
-	if err == nil && at.readWaits(q) {
+	if err == nil && at.readWaits(&q) {
 		at.wait.limit = time.Duration(r.GetSessionWaitNs())
 		err = s.awaitSession(ctx, &at, q.After)
 	}
@@ -120,15 +120,15 @@ func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, batch *store.ReadBat
 	a.Envelope = at.envelope(op, r.GetKeyspace(), err, protocol.ToSpans(ctx, r.GetTrace()))
 }
 
-// query returns the query of a request, which the replica checks.
-func (p *place) query(r *kvpb.ReadRequest) (store.Query, error) {
-	q, err := protocol.FromQuery(r)
+// query sets q to the query of a request, which the replica checks.
+func (p *place) query(r *kvpb.ReadRequest, q *store.Query) (err error) {
+	*q, err = protocol.FromQuery(r)
 	if err != nil {
-		return q, err
+		return err
 	}
 	p.level = q.Level.Or(p.keyspace.Mode)
 	q.After = p.session.For(p.group, q.Level)
-	return q, nil
+	return nil
 }
 
 func (s *kv) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteResponse, error) {
@@ -153,7 +153,7 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 		err = s.admit(ctx, &at, r, busy, c.Op != store.KeepAlive)
 	}
 	if err == nil {
-		at, err = s.find(ctx, r, c.Key)
+		err = s.find(ctx, &at, r, c.Key)
 	}
 	var large largeWrite
 	if err == nil {
@@ -162,10 +162,10 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 	defer large.end()
 	if err == nil {
 		s.cfg.setOwner(ctx, r.GetUser(), &c)
-		err = s.authorizeWrite(ctx, &at, r.GetUser(), c)
+		err = s.authorizeWrite(ctx, &at, r.GetUser(), &c)
 	}
 	if err == nil && c.Enqueue { // the answer names another key
-		err = s.authorizeRead(ctx, &at, r.GetUser(), store.Query{Prefix: c.QueuePrefix(), Limit: 1})
+		err = s.authorizeRead(ctx, &at, r.GetUser(), &store.Query{Prefix: c.QueuePrefix(), Limit: 1})
 	}
 	var deps token.Deps
 	if err == nil {
@@ -177,7 +177,7 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 	}
 	if err == nil {
 		logged := s.acks.begin(at.group, &c, time.Since(s.began))
-		a.Result, err = s.admittedWrite(ctx, &at, c, deps, work)
+		err = s.admittedWrite(ctx, &at, &c, deps, work, &a.Result)
 		s.acks.end(logged, &c, &a.Result, err, time.Since(s.began))
 		a.Deps, a.Signatures = s.shortenAndSign(&at, a.Entry, a.Deps, true)
 		at.wait.describe(&a.Proof)
@@ -193,7 +193,7 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 // other groups. The replica checks the rest.
 func (s *kv) prepare(ctx context.Context, at *place, c *store.Command) (deps token.Deps, err error) {
 	if c.Txn != nil {
-		if err := at.checkKeys(*c); err != nil {
+		if err := at.checkKeys(c); err != nil {
 			return deps, err
 		}
 	}

@@ -43,7 +43,7 @@ func TestOwnClientHasTheRightsOfTheUserThatItNames(t *testing.T) {
 	outside := link.Identity{User: "bob"}.Addr("10.0.0.9")
 	ctx := grpcpeer.NewContext(t.Context(), &grpcpeer.Peer{Addr: outside})
 	ctx = metadata.NewIncomingContext(ctx, metadata.Pairs(protocol.TokenField, protocol.TokenScheme+"bob.secret"))
-	ctx = Config{Access: func() *auth.Table { return table }}.identify(ctx)
+	ctx = (&Config{Access: func() *auth.Table { return table }}).identify(ctx)
 	for user, want := range map[string]store.Code{"": "", "alice": "", "bob": store.Unauthenticated, unidentified: store.Unauthenticated} {
 		if got := codeOf(own.Read(ctx, readOf(key, user)).GetError()); got != want {
 			t.Errorf("a read for %q: %q, want %q", user, got, want)

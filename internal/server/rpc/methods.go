@@ -114,7 +114,7 @@ var requirements = map[string]requirement{
 const unidentified = "-"
 
 // authorizeCall returns an error if the caller may not call the method with this request.
-func (c Config) authorizeCall(ctx context.Context, method string, request any) error {
+func (c *Config) authorizeCall(ctx context.Context, method string, request any) error {
 	r, known := requirements[method]
 	who := callerOf(ctx)
 	switch {
@@ -150,7 +150,7 @@ func (c Config) Recheck(ctx context.Context, method string) func(context.Context
 }
 
 // targetOf returns the keyspace that a request names, or the cluster.
-func (c Config) targetOf(request any) auth.Target {
+func (c *Config) targetOf(request any) auth.Target {
 	var id uint64
 	name := ""
 	switch r := request.(type) {
@@ -211,7 +211,7 @@ func (s *identified) SendMsg(m any) error {
 
 // forUser returns a context in which the node's own client sends requests for the caller, if the
 // method is one of those that are sent on.
-func (c Config) forUser(ctx context.Context, method string) context.Context {
+func (c *Config) forUser(ctx context.Context, method string) context.Context {
 	who := callerOf(ctx)
 	if c.Access == nil || who.node != "" || !strings.HasPrefix(method, "/"+kvpb.Front_ServiceDesc.ServiceName+"/") {
 		return ctx

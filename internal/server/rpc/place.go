@@ -41,60 +41,60 @@ type place struct {
 
 var errNoCluster = &store.Error{Code: store.Unavailable, Msg: "this node belongs to no cluster yet"}
 
-// find returns where the request is served. key is empty if the request concerns the whole group,
+// find fills an empty place with where the request is served. key is empty if the request concerns the whole group,
 // or several keys, which holds must check. After an error the place has what was found until then,
 // for explain.
-func (s *kv) find(ctx context.Context, r request, key string) (p place, err error) {
+func (s *kv) find(ctx context.Context, p *place, r request, key string) (err error) {
 	p.topology = s.node.Topology()
 	if p.topology.Cluster == "" {
-		return p, errNoCluster
+		return errNoCluster
 	}
 	if err := checkIncarnation(ctx, p.topology.Incarnation()); err != nil {
-		return p, err
+		return err
 	}
 	if asked := r.GetCluster(); asked != "" && asked != p.topology.Cluster {
 		// Clients of earlier releases name their cluster only here.
-		return p, &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("this node belongs to cluster %.8s, not %s", p.topology.Cluster, format.ID(asked))}
+		return &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("this node belongs to cluster %.8s, not %s", p.topology.Cluster, format.ID(asked))}
 	}
 	if err := s.cfg.authorize(ctx, r.GetUser(), 0, auth.Target{}); err != nil {
-		return p, err // before it learns what there is
+		return err // before it learns what there is
 	}
 	if p.session, err = s.tokens.Decode(r.GetToken()); err != nil {
-		return p, err
+		return err
 	}
 	if err := cmp.Or(p.session.Check(p.topology.Cluster, p.topology.Epoch), s.node.Sessions().CheckMark(p.session.Spilled().Mark)); err != nil {
-		return p, err
+		return err
 	}
 	if p.keyspace, err = s.node.Keyspace(ctx, r.GetKeyspaceId(), r.GetKeyspace()); err != nil {
-		return p, err
+		return err
 	}
 	p.group = store.GroupID{Keyspace: p.keyspace.ID, Shard: r.GetShard()}
-	if p.group.Shard >= p.keyspace.Groups || key != "" && p.keyspace.Shard(key) != p.group.Shard {
-		return p, p.wrongGroup()
+	if p.group.Shard >= p.keyspace.Groups || (key != "" && p.keyspace.Shard(key) != p.group.Shard) {
+		return p.wrongGroup()
 	}
 	replica, ok := s.node.Replica(p.group)
 	if !ok && p.keyspace.Move(p.group.Shard).Recovering {
-		return p, &store.Error{
+		return &store.Error{
 			Code: store.Unavailable, Try: "kvctl doctor",
 			Msg: "group " + p.group.String() + " has lost all replicas, and its recovery is not finished",
 		}
 	}
 	if !ok && p.keyspace.Mode == store.CP {
 		// The group has moved. NotLeader costs the client no attempt.
-		return p, &store.Error{Code: store.NotLeader, Leader: p.topology.Leaders[p.group], Msg: "this node holds no replica of group " + p.group.String()}
+		return &store.Error{Code: store.NotLeader, Leader: p.topology.Leaders[p.group], Msg: "this node holds no replica of group " + p.group.String()}
 	}
 	if !ok {
-		return p, &store.Error{Code: store.Unavailable, Msg: "this node holds no replica of group " + p.group.String(), Try: "one of its members"}
+		return &store.Error{Code: store.Unavailable, Msg: "this node holds no replica of group " + p.group.String(), Try: "one of its members"}
 	}
 	if p.lacksRestore(replica) && !backup.IsStaging(r.GetKeyspace()) { // the restore itself waits until the empty group serves
 		refusal := &store.Error{Code: store.Unavailable, Msg: "this replica has not applied the restore of its keyspace yet"}
 		if p.keyspace.Mode == store.CP {
 			refusal.Code, refusal.Leader = store.NotLeader, p.topology.Leaders[p.group]
 		}
-		return p, refusal
+		return refusal
 	}
 	p.replica = replica
-	return p, nil
+	return nil
 }
 
 // firstRestore is the beginning of the epoch that the first restore gives a cp group.
@@ -103,9 +103,12 @@ var firstRestore = token.EncodeEntry([]token.Component{{ID: 1, N: 1}})
 // lacksRestore reports whether the replica may lack data of the backup that was restored into its group. The
 // keyspace gets its name when a majority has the data, and never had an empty or partial state under it.
 func (p *place) lacksRestore(r Replica) bool {
+	if !p.keyspace.FromBackup {
+		return false
+	}
 	move := p.keyspace.Move(p.group.Shard)
 	// A group that was lost and recovered has other epochs, and none of its replicas serves too early.
-	if !p.keyspace.FromBackup || move.Generation > 0 {
+	if move.Generation > 0 {
 		return false
 	}
 	if p.keyspace.Mode == store.AP {
@@ -127,7 +130,10 @@ func (p *place) wrongGroup() error {
 }
 
 // checkKeys returns an error if a key of the transaction is not in the group.
-func (p *place) checkKeys(c store.Command) error {
+func (p *place) checkKeys(c *store.Command) error {
+	if p.keyspace.Groups == 1 {
+		return nil
+	}
 	first, other := "", ""
 	c.Keys(func(key string) bool {
 		if first == "" {

@@ -488,7 +488,7 @@ func TestPanicEndsOneCallAsUnknown(t *testing.T) {
 	if got := protocol.FromStatus(err); !errors.Is(got, store.Unknown) || heard != "a bug" || strings.Contains(err.Error(), "goroutine") {
 		t.Errorf("%v, heard %v", got, heard)
 	}
-	err = Config{}.answerStream(nil, contextOnly{ctx: t.Context()}, new(grpc.StreamServerInfo), func(any, grpc.ServerStream) error { panic("a bug") })
+	err = (&Config{}).answerStream(nil, contextOnly{ctx: t.Context()}, new(grpc.StreamServerInfo), func(any, grpc.ServerStream) error { panic("a bug") })
 	if !errors.Is(protocol.FromStatus(err), store.Unknown) {
 		t.Errorf("%v", err)
 	}

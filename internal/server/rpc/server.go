@@ -177,7 +177,7 @@ func NewServer(cfg Config) *Server {
 // The interceptors identify the caller and check its rights, convert every error to a status, end only
 // the call when a handler panics, and read the trace context.
 
-func (c Config) answerUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
+func (c *Config) answerUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
 	defer func() { err = protocol.Status(c.recovered(ctx, recover(), err)) }()
 	ctx, named := withIncarnation(c.identify(enter(ctx, req)))
 	if named {
@@ -192,7 +192,7 @@ func (c Config) answerUnary(ctx context.Context, req any, info *grpc.UnaryServer
 	return resp, err
 }
 
-func (c Config) answerStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
+func (c *Config) answerStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
 	defer func() { err = protocol.Status(c.recovered(stream.Context(), recover(), err)) }()
 	ctx, named := withIncarnation(stream.Context())
 	if named {
@@ -204,7 +204,7 @@ func (c Config) answerStream(srv any, stream grpc.ServerStream, info *grpc.Strea
 		return handler(srv, streamWithContext{stream, ctx})
 	}
 	ctx = c.forUser(c.identify(ctx), info.FullMethod)
-	s := &identified{streamWithContext: streamWithContext{stream, ctx}, cfg: c, method: info.FullMethod}
+	s := &identified{streamWithContext: streamWithContext{stream, ctx}, cfg: *c, method: info.FullMethod}
 	err = handler(srv, s)
 	c.audit(s.ctx, info.FullMethod, s.first, err)
 	return err
@@ -219,7 +219,7 @@ type streamWithContext struct {
 func (s streamWithContext) Context() context.Context { return s.ctx }
 
 // recovered returns the error of a handler that has panicked. How far it got is unknown.
-func (c Config) recovered(ctx context.Context, value any, err error) error {
+func (c *Config) recovered(ctx context.Context, value any, err error) error {
 	if value == nil {
 		return err
 	}

@@ -113,8 +113,8 @@ func (s *kv) admitSession(ctx context.Context, at *place, user string, busy int6
 
 // readWaits reports whether a read must wait for what its session has seen. A strong read sees all of
 // that anyway, and a later page uses the view of the first.
-func (p *place) readWaits(q store.Query) bool {
-	strong := p.level == store.Strong || p.level == store.Quorum && p.keyspace.Mode == store.CP
+func (p *place) readWaits(q *store.Query) bool {
+	strong := p.level == store.Strong || (p.level == store.Quorum && p.keyspace.Mode == store.CP)
 	return p.level != store.Eventual && !strong && q.Page == ""
 }
 
@@ -160,23 +160,25 @@ func (s *kv) prove(ctx context.Context, at *place) (deps token.Deps, err error) 
 	return deps, err
 }
 
-// writeWithDeps writes c with proved dependencies. If the replica has no room for them, it has applied
-// nothing, and the write is repeated with fewer.
-func (s *kv) writeWithDeps(ctx context.Context, at *place, c store.Command, deps token.Deps) (store.Result, error) {
+// writeWithDeps writes c with proved dependencies, and sets the result. If the replica has no room for them, it has
+// applied nothing, and the write is repeated with fewer.
+func (s *kv) writeWithDeps(ctx context.Context, at *place, c *store.Command, deps token.Deps, result *store.Result) (err error) {
 	if deps.Empty() {
 		c.Deps = nil
-		return at.replica.Write(ctx, c)
+		*result, err = at.replica.Write(ctx, *c)
+		return err
 	}
 	for refusals := 0; ; refusals++ {
-		var err error
-		if deps, err = s.node.Sessions().Fit(ctx, at.group, deps, refusals); err != nil {
-			return store.Result{}, err
+		deps, err = s.node.Sessions().Fit(ctx, at.group, deps, refusals)
+		if err != nil {
+			*result = store.Result{}
+			return err
 		}
 		c.Deps = deps.Encode()
-		result, err := at.replica.Write(ctx, c)
+		*result, err = at.replica.Write(ctx, *c)
 		// A refusal with an entry is from the log of a cp group, which repeats it for this request.
 		if !errors.Is(err, store.TooManyDeps) || result.Entry != nil {
-			return result, err
+			return err
 		}
 	}
 }
@@ -192,7 +194,8 @@ func (s *kv) shorten(at *place, deps store.Deps, onlyUnseen bool) (store.Deps, t
 	if onlyUnseen {
 		d = at.session.Unseen(d)
 	}
-	if d = s.node.Sessions().Shorten(d, !at.session.Spilled().Mark.Empty()); onlyUnseen || d.Mark != all.Mark || !all.Beyond(d).Empty() {
+	d = s.node.Sessions().Shorten(d, !at.session.Spilled().Mark.Empty())
+	if onlyUnseen || d.Mark != all.Mark || !all.Beyond(d).Empty() {
 		deps = d.Encode()
 	}
 	return deps, d.Entries
@@ -235,7 +238,8 @@ func (w *sessionWait) do(ctx context.Context, wait func(context.Context) error) 
 // describe adds the wait to the proof of an answer.
 func (w *sessionWait) describe(p *store.Proof) {
 	if w.waited > 0 && p.Node != "" {
-		if p.Waited += w.waited; p.WaitedFor == "" {
+		p.Waited += w.waited
+		if p.WaitedFor == "" {
 			p.WaitedFor = "session"
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 // begin starts the span of a request, whose name is room and op. It returns nil if the request has
 // no trace.
-func (c Config) begin(ctx context.Context, t *kvpb.Trace, room, op string) (context.Context, trace.Span) {
+func (c *Config) begin(ctx context.Context, t *kvpb.Trace, room, op string) (context.Context, trace.Span) {
 	if t == nil || c.Begin == nil {
 		return ctx, nil
 	}

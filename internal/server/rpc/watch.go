@@ -45,9 +45,10 @@ const watchSessionWait = 5 * time.Second
 // last response. A slow client delays only its own stream, and gets Compacted when it falls too far
 // behind.
 func (s *kv) Watch(r *kvpb.WatchRequest, stream grpc.ServerStreamingServer[kvpb.WatchResponse]) error {
-	place := brought(stream.Context())
-	ctx, traced := s.cfg.begin(protocol.FromTrace(stream.Context(), place), place, "kv.node.", "watch")
-	at, err := s.find(ctx, r, r.GetKey())
+	parent := brought(stream.Context())
+	ctx, traced := s.cfg.begin(protocol.FromTrace(stream.Context(), parent), parent, "kv.node.", "watch")
+	var at place
+	err := s.find(ctx, &at, r, r.GetKey())
 	allowed := func() error { return s.authorizeWatch(ctx, &at, r.GetUser(), keyindex.RangeOf(protocol.FromWatch(r))) }
 	if err == nil {
 		err = allowed()

@@ -347,6 +347,17 @@ func (c *Catalog) Keyspace(ctx context.Context, id uint64, name string) (shard.K
 	return k, err
 }
 
+// Known returns the keyspace with the ID in the node's copy, or nil. The caller must not change it.
+func (c *Catalog) Known(id uint64) *shard.Keyspace {
+	all := c.view.Load().Keyspaces
+	for i := range all {
+		if all[i].ID == id {
+			return &all[i]
+		}
+	}
+	return nil
+}
+
 func noSuch(name string) error {
 	return &store.Error{
 		Code: store.NoSuchKeyspace, Keyspace: name, Msg: "there is no keyspace " + name,

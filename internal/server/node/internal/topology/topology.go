@@ -54,6 +54,9 @@ func (v *View) Get() shard.Topology { return *v.current.Load() }
 // Keyspace returns a keyspace by its ID or name, and waits while a migration has paused it. Only nodes may use the catalog's own.
 func (v *View) Keyspace(ctx context.Context, id uint64, name string) (shard.Keyspace, error) {
 	if id != store.CatalogKeyspace && name != store.CatalogName {
+		if k := v.cfg.Catalog.Known(id); k != nil && !k.Paused && k.Migration == nil { // nearly every request
+			return *k, nil
+		}
 		return v.awaitUnpaused(ctx, id, name)
 	}
 	if p, ok := peer.FromContext(ctx); ok && p.Addr.String() == link.Client {
