@@ -192,6 +192,9 @@ func (k *Call) Late(context.Context) error {
 	}
 	if next.pingsNode {
 		c.Discovery.Ping(k.Node)
+		// The node may be waiting for silent members. A ping needs up to maxWait to show that, so the call could no
+		// longer name them in its error if it asked only after this attempt.
+		c.Discovery.PingExpired(k.members(), health.Need{Since: k.began})
 	}
 	if next.reviews {
 		k.Wait.LateAt = now.Add(ableCheck)
