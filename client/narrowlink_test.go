@@ -271,6 +271,29 @@ func TestDefaultCallsWaitForSlowReplication(t *testing.T) {
 	})
 }
 
+// Heartbeats wait behind the first segments of a large append. Whether they are then late for the leader's lease
+// depends on when the append begins between two of them.
+func TestLeaderStaysWhenALargeWriteFillsItsUplink(t *testing.T) {
+	linktest.Large(t)
+	for phase := time.Duration(0); phase < 50*time.Millisecond; phase += 5 * time.Millisecond {
+		whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
+			c, _ := clientUnder(t, m, nil, func(cfg *client.Config) {
+				cfg.Observe.Attempt = func(e client.AttemptEvent) {
+					if e.Failure == client.Unclear {
+						t.Errorf("%v after a heartbeat: the attempt at %s failed after %v", phase, e.Node, e.Took)
+					}
+				}
+			})
+			ctx, ks := t.Context(), c.Keyspace("ks")
+			putKeys(t, ks, 1, nil)
+			time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second + phase)))
+			must(t, m.SetFaults(ctx, []link.Rule{{From: link.Any, To: link.Any, Uplink: narrowRate * 3 / 4}}))
+			defer func() { must(t, m.SetFaults(ctx, nil)) }()
+			must(t, errorOf(ks.Put(ctx, "k", slowValue[:narrowRate])))
+		})
+	}
+}
+
 func TestDefaultCallsAndLocksWorkOnSlowDisks(t *testing.T) {
 	linktest.Large(t)
 	eachRoute(t, nil, func(t *testing.T, m *localcluster.Memory, ks *client.Keyspace) {

@@ -270,7 +270,8 @@ func (g *Group) awaitDrained(ra *raft.Raft, drained <-chan struct{}) {
 func (g *Group) start(life context.Context) (*raft.Raft, error) {
 	in := newInbox(g.inst, g.log, g.cfg.Engine, life.Done())
 	trans, err := g.cfg.Mux.net.Open(life, raftnet.Config{
-		Node: g.cfg.Node, Group: g.cfg.Group, Beat: g.timers.beatEvery(), Lineage: g.cfg.Lineage, Member: g.timers, Log: g.log,
+		Node: g.cfg.Node, Group: g.cfg.Group, Beat: g.timers.beatEvery(), Lease: g.cfg.Timing.Lease,
+		Lineage: g.cfg.Lineage, Member: g.timers, Log: g.log,
 		Tap: g.cfg.Tap, Rounds: g.Rounds(), Requests: in.requests, SnapshotLoop: g.cfg.Events.SnapshotLoop,
 		Version: g.cfg.Version, Progress: &g.inst.progress,
 		Process: withPace(life, g.cfg.Pace, g.timers.holdPreVotes(life, in.process)),

@@ -167,7 +167,7 @@ func (m *Mux) Open(ctx context.Context, cfg Config) (*Transport, error) {
 		cfg: cfg, mux: m, conns: make(map[*trackedConn]struct{}),
 		loops: snapshotLoops{group: cfg.Group, report: cfg.SnapshotLoop, members: make(map[raft.ServerID]*snapshotRun)},
 	}
-	t.network = &network{node: cfg.Node, mux: m, connect: t.connect}
+	t.network = &network{node: cfg.Node, mux: m, connect: t.connect, lease: cfg.Lease}
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	m.byGroup[cfg.Group] = t
 	m.ordered = append(m.ordered, t)

@@ -2,6 +2,7 @@ package raftnet
 
 import (
 	"bufio"
+	"cmp"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -41,6 +42,12 @@ const (
 	// a timeout would expire before the delay could be measured.
 	queueDelay = time.Second
 )
+
+// fillsLinkAfter returns the time, beyond round trips, after which a large request without a response seems to fill
+// its link. That must be before the first report, and before the end of the leader's lease, which may be 0 if unknown.
+func fillsLinkAfter(lease time.Duration) time.Duration {
+	return min(reportPeriod*2/3, cmp.Or(lease, reportPeriod)*5/6)
+}
 
 // reportsProgress reports whether all nodes understand progress reports.
 func (m *Mux) reportsProgress() bool {

@@ -38,6 +38,7 @@ type Config struct {
 	Node    string
 	Group   store.GroupID
 	Beat    time.Duration // the longest time that the group allows between two shared heartbeats
+	Lease   time.Duration // how long a leader stays without responses; optional
 	Lineage Lineage
 	Member  Member
 	Log     Log

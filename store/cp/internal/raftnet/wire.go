@@ -29,6 +29,7 @@ type network struct {
 	node    string
 	mux     *Mux
 	connect func(member string) (net.Conn, error)
+	lease   time.Duration // Config.Lease
 	// Raft's requests have no context, so the transport has its own.
 	ctx context.Context
 
@@ -215,7 +216,7 @@ func (n *network) exchange(c *peerConn, r request) error {
 		}
 		return n.awaitResponse(c, r, limit)
 	}
-	defer time.AfterFunc(reportPeriod*2/3+3*n.mux.RoundTrip(c.member), func() { n.mux.noteSlow(c.member, queueDelay) }).Stop()
+	defer time.AfterFunc(fillsLinkAfter(n.lease)+3*n.mux.RoundTrip(c.member), func() { n.mux.noteSlow(c.member, queueDelay) }).Stop()
 	// Reports must be read while the write blocks. A failure of either direction ends the other.
 	_ = c.SetWriteDeadline(time.Time{})
 	sent := make(chan error, 1)
