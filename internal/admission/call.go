@@ -71,6 +71,9 @@ func (c *call) lateAfter(least time.Duration) time.Duration {
 	return min(least+delay, c.target(least), (least+c.timeout)/2)
 }
 
+// neverLateWithin returns a time that lateAfter exceeds or equals for every minimum. Nearly all calls are faster.
+func (c *call) neverLateWithin() time.Duration { return min(leastDelay, c.timeout/2) }
+
 // slowAfter returns the time after which a late call shows an overload: half of its timeout, or less if that is long.
 func (c *call) slowAfter(least time.Duration) time.Duration {
 	return min(c.timeout/2, max(longQueue, 4*least))

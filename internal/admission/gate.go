@@ -68,6 +68,8 @@ type Gate struct {
 	mu       sync.Mutex
 	queue    queue
 	sweeping bool
+	// latest is the latest time that the queue was given.
+	latest instant
 	// all counts the calls that wait or are in progress, here and at the other gates of the same Gates.
 	all *atomic.Int64
 }
@@ -83,44 +85,43 @@ func newGate(limits Limits, all *atomic.Int64) *Gate {
 type Ticket struct {
 	// Size is the size of the call. It remains Usual if the gate has no estimate, or if a wrong one would be costly.
 	Size int
-	gate *Gate
-	call call
+	// Waited is set if the call was not admitted at once, so that its reading of the clock is out of date.
+	Waited bool
+	gate   *Gate
+	call   call
 }
 
-// newCall returns a call that arrives now.
-func (g *Gate) newCall(ctx context.Context, size int) (_ call, now instant) {
-	arrival, left := time.Now(), noTimeout
-	if end, ok := ctx.Deadline(); ok {
-		left = min(max(end.Sub(arrival), 0), noTimeout)
-	}
-	now = g.instantOf(arrival)
-	return call{size: size, timeout: max(left, 1), end: now.Add(left)}, now
+// newCall returns a call that arrives with so much time left.
+func newCall(size int, left time.Duration, now instant) call {
+	left = min(max(left, 0), noTimeout)
+	return call{size: size, timeout: max(left, 1), end: now.Add(left)}
 }
 
 // ticket returns the ticket of an admitted call. mu must be held.
-func (g *Gate) ticket(c call) Ticket {
-	t := Ticket{Size: c.size, gate: g, call: c}
+func (g *Gate) ticket(c *call) Ticket {
+	t := Ticket{Size: c.size, gate: g, call: *c}
 	if c.size == Usual && g.queue.window.limit == 0 {
 		t.Size = g.queue.usualSize
 	}
 	return t
 }
 
-// Enter waits until a call with size bytes is admitted. The caller must then call Served, Done or Leave. The error is
-// Overloaded, or Unavailable if the call was canceled or no call has advanced while it waited.
-func (g *Gate) Enter(ctx context.Context, size int) (Ticket, error) {
-	return g.EnterWhile(ctx, size, nil)
+// Enter waits until a call with size bytes is admitted. The caller must then call Done or Leave. The error is
+// Overloaded, or Unavailable if the call was canceled or no call has advanced while it waited. arrival is of ctx.
+func (g *Gate) Enter(ctx context.Context, size int, arrival *deadline.Reading) (Ticket, error) {
+	return g.EnterWhile(ctx, size, arrival, nil)
 }
 
 // EnterWhile is Enter for a caller that may stop waiting. patience is called when the wait begins, and again whenever
 // the time that it has returned is over. If that time is not positive, the error is ErrGaveUp.
-func (g *Gate) EnterWhile(ctx context.Context, size int, patience func(waited time.Duration) time.Duration) (Ticket, error) {
-	c, now := g.newCall(ctx, size)
+func (g *Gate) EnterWhile(ctx context.Context, size int, arrival *deadline.Reading, patience func(waited time.Duration) time.Duration) (Ticket, error) {
 	g.all.Add(1)
 	g.mu.Lock()
+	now := g.advanceTo(arrival.Now)
+	c := newCall(size, arrival.Left, now)
 	if g.queue.arrive(&c, now) {
 		defer g.mu.Unlock()
-		return g.ticket(c), nil
+		return g.ticket(&c), nil
 	}
 	c.soft = deadline.IsSoft(ctx)
 	c.relayed = g.queue.limits.Relayed || ctx.Value(relayedKey{}) != nil
@@ -173,7 +174,8 @@ func (g *Gate) endWait(ctx context.Context, w *waiter) (Ticket, error) {
 		g.queue.timeOut(w, now)
 	}
 	g.queue.dispatch(now)
-	t := g.ticket(w.call)
+	t := g.ticket(&w.call)
+	t.Waited = true
 	g.mu.Unlock()
 
 	if w.err != nil {
@@ -187,15 +189,16 @@ func (g *Gate) endWait(ctx context.Context, w *waiter) (Ticket, error) {
 }
 
 // Resume admits a call immediately, because it continues work that a rejection would waste.
-func (g *Gate) Resume(ctx context.Context, size int) Ticket {
-	c, now := g.newCall(ctx, size)
-	c.resumed = true
+func (g *Gate) Resume(size int, arrival *deadline.Reading) Ticket {
 	g.all.Add(1)
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	now := g.advanceTo(arrival.Now)
+	c := newCall(size, arrival.Left, now)
+	c.resumed = true
 	g.queue.window.age(now)
 	g.queue.start(&c, now)
-	return g.ticket(c)
+	return g.ticket(&c)
 }
 
 // sweep repeats while calls wait.
@@ -246,32 +249,32 @@ const (
 	abandoned
 )
 
-// Served releases a call that has passed the bottleneck with size bytes.
-func (t *Ticket) Served(size int) { t.release(served, size) }
-
 // Leave releases a call that was not served. It does nothing if the call was released before.
-func (t *Ticket) Leave() { t.release(abandoned, 0) }
-
-// Done releases a call with size bytes that has ended with err. A failed condition takes as much work as a success.
-func (t *Ticket) Done(size int, err error) {
-	switch e := store.AsError(err); {
-	case e == nil, e.Code == store.Conflict, e.Code == store.NotFound:
-		t.release(served, size)
-	case e.Code == store.Overloaded:
-		t.release(rejected, 0)
-	default:
-		t.release(abandoned, 0)
+func (t *Ticket) Leave() {
+	if t.gate != nil {
+		t.release(abandoned, 0, time.Now())
 	}
 }
 
-func (t *Ticket) release(how ending, size int) {
-	g := t.gate
-	if g == nil {
-		return
+// Done releases a call with size bytes that has ended with err at the given time. A failed condition takes as much work
+// as a success.
+func (t *Ticket) Done(size int, err error, at time.Time) {
+	switch e := store.AsError(err); {
+	case t.gate == nil:
+	case e == nil, e.Code == store.Conflict, e.Code == store.NotFound:
+		t.release(served, size, at)
+	case e.Code == store.Overloaded:
+		t.release(rejected, 0, at)
+	default:
+		t.release(abandoned, 0, at)
 	}
+}
+
+func (t *Ticket) release(how ending, size int, at time.Time) {
+	g := t.gate
+	t.gate = nil
 	g.all.Add(-1)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.queue.finish(&t.call, how, size, g.now())
-	*t = Ticket{}
+	g.queue.finish(&t.call, how, size, g.advanceTo(at))
 }

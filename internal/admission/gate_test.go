@@ -15,11 +15,11 @@ import (
 
 // use makes a call that takes so long, and reports its progress meanwhile.
 func use(ctx context.Context, g *Gate, took time.Duration) error {
-	ticket, err := g.Enter(ctx, large)
+	ticket, err := g.Enter(ctx, large, new(deadline.Read(ctx)))
 	if err != nil {
 		return err
 	}
-	defer ticket.Served(large)
+	defer func() { ticket.Done(large, nil, time.Now()) }()
 	ctx, free := ticket.Watch(ctx)
 	defer free()
 	defer deadline.ExtendWhile(ctx, func(time.Time) bool { return true })()
@@ -73,14 +73,14 @@ func TestWaysInWhichAWaitEnds(t *testing.T) {
 	} {
 		linktest.Bubble(t, func(t *testing.T) {
 			g := NewGate(Limits{Owner: Node, Calls: 1})
-			first := g.Resume(t.Context(), large)
+			first := g.Resume(large, new(deadline.Read(t.Context())))
 			working, free := first.Watch(t.Context())
 			defer free()
 			defer deadline.ExtendWhile(working, func(time.Time) bool { return !c.stalled })()
 			ctx, cancel := c.limit(t.Context())
 			defer cancel()
 
-			_, err := g.EnterWhile(ctx, large, c.patience)
+			_, err := g.EnterWhile(ctx, large, new(deadline.Read(ctx)), c.patience)
 			if !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.says) {
 				t.Fatalf("%s: %v", name, err)
 			}
@@ -95,11 +95,37 @@ func TestWaysInWhichAWaitEnds(t *testing.T) {
 func TestOnlyIdleGatesAreDropped(t *testing.T) {
 	var gates Gates[int]
 	busy := gates.Of(0, Limits{})
-	busy.Resume(t.Context(), 1)
+	busy.Resume(1, new(deadline.Read(t.Context())))
 	for i := range 5 * leastGates {
 		gates.Of(i, Limits{})
 	}
 	if len(gates.all) > leastGates || gates.Of(0, Limits{}) != busy {
 		t.Errorf("%d gates are kept, or the busy one is not", len(gates.all))
 	}
+}
+
+func TestNoMinimumMakesACallLateSooner(t *testing.T) {
+	for timeout := time.Microsecond; timeout < time.Hour; timeout = timeout * 5 / 4 {
+		for least := time.Duration(0); least < time.Hour; least = least*5/4 + time.Microsecond {
+			for _, cost := range []int{callBytes, large} {
+				c := call{timeout: timeout, cost: cost}
+				if c.lateAfter(least) < c.neverLateWithin() {
+					t.Fatalf("%+v is late after %v if the minimum is %v", c, c.lateAfter(least), least)
+				}
+			}
+		}
+	}
+}
+
+func TestAnOldReadingDoesNotTurnTheGateBack(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		g, old := NewGate(Limits{}), deadline.Read(t.Context())
+		first, second := g.Resume(1, &old), g.Resume(1, &old)
+		time.Sleep(time.Second)
+		first.Done(1, nil, time.Now())
+		second.Done(1, nil, old.Now)
+		if g.queue.stalled(g.now()) {
+			t.Error("the gate has just advanced, and counts as stalled")
+		}
+	})
 }

@@ -13,5 +13,14 @@ func (t instant) Add(d time.Duration) instant { return t + instant(d) }
 func (t instant) Sub(u instant) time.Duration { return time.Duration(t - u) }
 func (t instant) After(u instant) bool        { return t > u }
 
-func (g *Gate) now() instant                  { return epoch.Add(time.Since(g.created)) }
 func (g *Gate) instantOf(t time.Time) instant { return epoch.Add(t.Sub(g.created)) }
+
+// advanceTo returns the time for the next event of the queue. Callers read the clock before they get the lock, so t may
+// be before the last event, and the queue's time must not run backward. mu must be held.
+func (g *Gate) advanceTo(t time.Time) instant {
+	g.latest = max(g.latest, g.instantOf(t))
+	return g.latest
+}
+
+// now is advanceTo for the current time.
+func (g *Gate) now() instant { return g.advanceTo(time.Now()) }

@@ -113,7 +113,8 @@ func (w *window) least(c *call, now instant) time.Duration {
 
 // showsQueue reports whether a call is late, although others have advanced since it began.
 func (w *window) showsQueue(c *call, now instant) bool {
-	return w.advancedAt.After(c.admittedAt) && c.took(now) > c.lateAfter(w.least(c, now))
+	took := c.took(now)
+	return took > c.neverLateWithin() && w.advancedAt.After(c.admittedAt) && took > c.lateAfter(w.least(c, now))
 }
 
 // open removes the limit. The calls in progress close the window again only if they finish late.

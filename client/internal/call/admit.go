@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/dialkv/dialkv/client/internal/sequence"
 	"github.com/dialkv/dialkv/internal/admission"
@@ -56,32 +57,36 @@ func (k *Call) enterGate(ctx context.Context) (ticket admission.Ticket, err erro
 	}
 	gate := c.gates.Of(l, admission.Limits{Owner: c.Owner, Calls: k.maxCalls()})
 	if w.resumes || k.progress.maybeApplied {
-		ticket = gate.Resume(ctx, w.Size)
+		ticket = gate.Resume(w.Size, &k.clock)
 	} else {
-		ticket, err = gate.Enter(ctx, w.Size)
+		ticket, err = gate.Enter(ctx, w.Size, &k.clock)
 	}
 	if err != nil {
 		return ticket, err
 	}
 	k.admitted = w
 	k.Expected = ticket.Size
-	if err := k.takeNumber(ctx); err != nil {
+	waited, err := k.takeNumber(ctx)
+	if err != nil {
 		return ticket, err
 	}
+	if waited || ticket.Waited {
+		k.readClock(ctx)
+	}
 	if k.attempts == 0 {
-		k.Renewed(ctx) // the wait may have extended the deadline
+		k.retryUntil = k.clock.End // the wait may have extended the deadline
 	}
 	return ticket, nil
 }
 
 // passGate tells the gate how the attempt has ended, and how many bytes it has moved.
-func (k *Call) passGate(ticket *admission.Ticket) {
+func (k *Call) passGate(ticket *admission.Ticket, now time.Time) {
 	w := k.admitted
 	if w.Class == 0 {
 		return
 	}
 	if k.progress.last != nil && w.isRead() {
-		ticket.Done(max(w.Size, 0), k.progress.last)
+		ticket.Done(max(w.Size, 0), k.progress.last, now)
 		return
 	}
 	size := k.decoded
@@ -94,7 +99,7 @@ func (k *Call) passGate(ticket *admission.Ticket) {
 	if w.isRead() {
 		k.Caller.Sizes.noteResponse(w, size)
 	}
-	ticket.Done(size, k.lastError())
+	ticket.Done(size, k.lastError(), now)
 }
 
 // lastError returns the error of the last attempt, or nil.
@@ -133,20 +138,20 @@ func (k *Call) staysInProcess(leader string) bool {
 	}
 }
 
-// takeNumber gives a write its request number, unless it has kept one.
-func (k *Call) takeNumber(ctx context.Context) (err error) {
+// takeNumber gives a write its request number, unless it has kept one. It reports whether that has taken time.
+func (k *Call) takeNumber(ctx context.Context) (waited bool, err error) {
 	if k.Numbers == nil || k.progress.maybeApplied {
-		return nil
+		return false, nil
 	}
-	k.number, err = k.Numbers.Next(ctx)
+	k.number, waited, err = k.Numbers.Next(ctx)
 	if err != nil {
-		return err
+		return waited, err
 	}
 	r := k.writeRequest()
 	r.Session = k.number.Session
 	r.Number = k.number.Number
 	r.Lowest = k.number.Lowest
-	return nil
+	return waited, nil
 }
 
 // releaseNumber returns the request number, unless the write may have been applied. The numbers of waiting writes would

@@ -27,6 +27,7 @@ type attemptState struct {
 	briefWait  bool            // see setBriefWait
 	began      time.Time
 	since      time.Time // the beginning of the wait, or its last extension
+	ended      time.Time // zero until its exchange with a member has ended
 	tapped     *tap.Call // nil unless this is the client of a node and the call is observed
 	decoded    int       // the size that Operation.Decode has returned
 }
@@ -35,6 +36,7 @@ type attemptState struct {
 // a callback panics. A call holds nothing between its attempts, so calls that look for a leader hold up no others. The
 // exception is the request number of a write that may have been applied.
 func (k *Call) attempt(ctx context.Context) (failed failure, ok bool) {
+	k.ended = time.Time{}
 	ticket, err := k.enterGate(ctx)
 	defer ticket.Leave()
 	if err != nil {
@@ -59,7 +61,10 @@ func (k *Call) attempt(ctx context.Context) (failed failure, ok bool) {
 		}
 	}
 	if failed.stage != notAdmitted { // a full bulkhead is no progress for the gate
-		k.passGate(&ticket)
+		if k.ended.IsZero() {
+			k.ended = time.Now()
+		}
+		k.passGate(&ticket, k.ended)
 	}
 	return failed, ok
 }
@@ -68,28 +73,29 @@ func (k *Call) attempt(ctx context.Context) (failed failure, ok bool) {
 func (k *Call) askMember(ctx context.Context, slot *admission.Ticket) (_ failure, ok bool) {
 	c, need := k.Caller, k.need()
 	k.begin()
-	k.Wait = transport.Wait{Policy: k, Until: health.AttemptDeadline(ctx, k.began)}
+	k.Wait = transport.Wait{Policy: k}
+	k.startWait()
 	k.permit.Class = need.Class
 	k.permit.Began = k.began
-	k.noMajority = need.Class&health.Majority != 0 && k.permit.Node.Standing(need, k.began).Rank == health.Unable
+	k.permit.Get = k.isLocalGet()
+	k.noMajority = need.Class&health.Majority != 0 && k.permit.Node.Standing(&need, k.began).Rank == health.Unable
 
 	traced, span := k.traceAttempt(ctx)
-	err := k.askWithEvidence(traced, need)
+	err := k.askWithEvidence(traced, &need)
 	tracing.End(span, err)
-	slot.Done(0, err)
+	k.ended = time.Now()
+	slot.Done(0, err, k.ended)
 
-	took := max(time.Since(k.began), 1) // in virtual time it may be nothing
-	if err == nil {
-		k.permit.Node.LimitRoundTrip(took)
-		if k.isLocalGet() {
-			k.permit.Took = took
-		}
-	}
+	took := max(k.ended.Sub(k.began), 1) // in virtual time it may be nothing
 	if k.advanced(err, took) {
 		deadline.Renew(ctx)
 		k.Renewed(ctx)
 	}
-	k.permit.Done(k.verdict(err))
+	if err == nil {
+		k.permit.Served(k.ended, took)
+	} else {
+		k.permit.Done(k.verdict(err))
+	}
 	k.reportAttempt(err)
 	if err != nil {
 		k.progress = k.progress.after(&k.Operation, k.Reach, store.AsError(err))
@@ -118,7 +124,7 @@ func (k *Call) askEntry(ctx context.Context) (_ failure, ok bool) {
 	}
 	node := c.Router.Node(k.Node)
 	k.begin()
-	k.Wait = transport.Wait{RoundTrip: node.RoundTrip()}
+	k.Wait = transport.Wait{Now: k.began, RoundTrip: node.RoundTrip()}
 	err := k.send(ctx)
 	reconnects := k.CanRepeat(err) && k.attempts < entryAttempts
 	if err == nil {
@@ -144,6 +150,7 @@ func (k *Call) findEntry(ctx context.Context) error {
 	if err := c.Client.Contact(ctx); err != nil {
 		return err
 	}
+	k.readClock(ctx)
 	if c.Router.Addr(c.At) == "" {
 		return &store.Error{Code: store.Invalid, Node: c.At, Msg: "the cluster has no node of this name"}
 	}
@@ -153,10 +160,16 @@ func (k *Call) findEntry(ctx context.Context) error {
 // begin starts the clock of an attempt.
 func (k *Call) begin() {
 	k.attempts++
-	k.began = time.Now()
+	k.began = k.clock.Now
 	k.since = k.began
 	k.Conn = nil
 	k.Reach = transport.Unsent
+}
+
+// startWait gives the attempt its time, from the last reading of the clock.
+func (k *Call) startWait() {
+	k.Wait.Now = k.clock.Now
+	k.Wait.Until = k.clock.Now.Add(health.AttemptTime(k.clock.Left))
 }
 
 // ask sends the request to the member of the attempt, and returns the error in its response. It sets Reach and, if the
@@ -245,14 +258,14 @@ func (k *Call) advanced(err error, took time.Duration) bool {
 		(k.Reach != transport.Answered || errors.Is(err, store.NotLeader))
 }
 
-// verdict returns what the attempt says about the node. It says little if our own caller did not
+// verdict returns what a failed attempt says about the node. It says little if our own caller did not
 // wait, and nothing if the request could not be sent.
 func (k *Call) verdict(err error) health.Verdict {
 	came, ended := k.Reach, k.Wait.Err
 	switch {
-	case err != nil && k.noMajority && came != transport.Unsent, k.slowLeader():
+	case k.noMajority && came != transport.Unsent, k.slowLeader():
 		return health.Excused // the node still serves other calls
-	case came == transport.Answered && err != nil && k.blamesNode(store.AsError(err)):
+	case came == transport.Answered && k.blamesNode(store.AsError(err)):
 		return health.Failed
 	case came == transport.Answered:
 		return health.Answered

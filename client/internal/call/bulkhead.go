@@ -34,7 +34,10 @@ func (k *Call) takeSlot(ctx context.Context) (slot admission.Ticket, failed fail
 			return slot, failed, ok
 		}
 		var err error
-		slot, err = k.bulkhead.EnterWhile(ctx, 0, func(waited time.Duration) time.Duration { return k.patience(ctx, waited) })
+		slot, err = k.bulkhead.EnterWhile(ctx, 0, &k.clock, func(waited time.Duration) time.Duration { return k.patience(ctx, waited) })
+		if slot.Waited || err != nil {
+			k.readClock(ctx)
+		}
 		if err == nil {
 			return slot, failure{}, true
 		}

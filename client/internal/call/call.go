@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -21,6 +22,9 @@ type Call struct {
 	Operation
 	transport.Exchange // of the current attempt, or the last one; its request is the same in all attempts
 	attemptState
+
+	// clock is read before each attempt, and again after each step of it that has waited.
+	clock deadline.Reading
 
 	route    itinerary
 	progress progress
@@ -81,7 +85,8 @@ var noAttempt = &store.Error{Code: store.Unavailable}
 // Run makes attempts until one succeeds, none can help, or ctx ends.
 func (k *Call) Run(ctx context.Context) (err error) {
 	defer func() { k.number.Release(err) }() // also if a callback panics
-	c, began := k.Caller, time.Now()
+	k.readClock(ctx)
+	c, began := k.Caller, k.clock.Now
 	if !k.Hedge && k.Kind.routing != toEntry { // otherwise another call is counted
 		c.Budget.RecordCall()
 		if c.Events.Call != nil {
@@ -89,8 +94,8 @@ func (k *Call) Run(ctx context.Context) (err error) {
 		}
 	}
 	k.progress.last = noAttempt
-	k.Renewed(ctx)
-	for ctx.Err() == nil {
+	k.retryUntil = k.clock.End
+	for ; k.clock.Err(ctx) == nil; k.readClock(ctx) {
 		k.rejectedBy = ""
 		failed, ok := k.attempt(ctx)
 		if ok {
@@ -104,6 +109,8 @@ func (k *Call) Run(ctx context.Context) (err error) {
 	}
 	return k.fail(ctx, began)
 }
+
+func (k *Call) readClock(ctx context.Context) { k.clock = deadline.Read(ctx) }
 
 // Renewed notes that the call has advanced, and may make further attempts until the current deadline of ctx.
 func (k *Call) Renewed(ctx context.Context) { k.retryUntil, _ = ctx.Deadline() }

@@ -58,7 +58,11 @@ func (k *Call) skipsEvidence() bool {
 // false if none of them is reachable, and the call should rather return to a node that is.
 func (k *Call) steer(ctx context.Context) bool {
 	r, router := &k.route, k.Caller.Router
-	if k.skipsEvidence() || len(r.nodes) == 1 || router.Standing(r.nodes[r.tried], k.trustingNeed()).Ready {
+	if k.skipsEvidence() || len(r.nodes) == 1 {
+		return true
+	}
+	need := k.trustingNeed()
+	if router.Node(r.nodes[r.tried]).Standing(&need, k.clock.Now).Ready {
 		return true
 	}
 	if k.attempts > 0 {
@@ -90,34 +94,35 @@ func HalfOfTimeLeft(ctx context.Context, limit time.Duration) time.Duration {
 
 // find is Discovery.Find within the time of the call.
 func (k *Call) find(ctx context.Context, nodes []string, need health.Need) (node string, able bool) {
+	defer k.readClock(ctx)
 	return k.Caller.Discovery.Find(ctx, nodes, need, len(k.members()), HalfOfTimeLeft(ctx, maxWait))
 }
 
 // askWithEvidence is ask, with a precaution if the node has not responded recently. A call that binds to the node
 // is sent only after the node has answered a ping, unless the node is ready. Any other is sent at once, and
 // pings the members if it is late, so that its next attempt knows where to go.
-func (k *Call) askWithEvidence(ctx context.Context, need health.Need) error {
+func (k *Call) askWithEvidence(ctx context.Context, need *health.Need) error {
 	if k.skipsEvidence() || k.Caller.isLocal(k.Node) {
 		return k.ask(ctx)
 	}
 	n, discovery := k.permit.Node, k.Caller.Discovery
-	if k.needsLargePing(ctx, need) {
+	if k.needsLargePing(need) {
 		if err := k.awaitLargePing(ctx); err != nil {
 			return err
 		}
 	}
-	if n.Standing(health.Need{Since: need.Since}, k.began).Able() {
+	if n.Standing(&health.Need{Since: need.Since}, k.began).Able() {
 		if k.Kind.needsAcks() && !n.Standing(need, k.began.Add(minWait)).Current {
 			discovery.Ping(k.Node) // so that steady writes never wait for one
 		}
 		return k.ask(ctx)
 	}
 	if !k.Kind.bindsToNode() {
-		nodes := slices.Clone(k.route.untried())
-		defer time.AfterFunc(minWait, func() { discovery.PingExpired(nodes, need) }).Stop()
+		nodes, later := slices.Clone(k.route.untried()), *need
+		defer time.AfterFunc(minWait, func() { discovery.PingExpired(nodes, later) }).Stop()
 		return k.ask(ctx)
 	}
-	if n.Standing(health.Need{Class: need.Class, Since: need.Since, MayGuess: k.attempts == 1}, k.began).Ready {
+	if n.Standing(&health.Need{Class: need.Class, Since: need.Since, MayGuess: k.attempts == 1}, k.began).Ready {
 		discovery.Ping(k.Node) // for the next writes
 		return k.ask(ctx)
 	}
@@ -128,7 +133,8 @@ func (k *Call) askWithEvidence(ctx context.Context, need health.Need) error {
 		k.Wait.Err = limit.Err()
 		return err
 	}
-	k.Wait.Until = health.AttemptDeadline(ctx, time.Now())
+	k.readClock(ctx)
+	k.startWait()
 	return k.ask(ctx)
 }
 
@@ -136,7 +142,7 @@ func (k *Call) askWithEvidence(ctx context.Context, need health.Need) error {
 // would leave its outcome unknown. An application's client checks that only after a failure. A node checks it for all
 // writes that it routes, because a small one can be stuck behind the large message of any other caller. It renews
 // that proof in the background, and a write goes without one if it has no time for the ping.
-func (k *Call) needsLargePing(ctx context.Context, need health.Need) bool {
+func (k *Call) needsLargePing(need *health.Need) bool {
 	if k.Kind.repeats != atSameNode {
 		return false
 	}
@@ -148,8 +154,7 @@ func (k *Call) needsLargePing(ctx context.Context, need health.Need) bool {
 		return false
 	}
 	k.Caller.Discovery.PingLarge(k.Node)
-	end, limited := ctx.Deadline()
-	return !evidence.Proven && (!limited || end.Sub(k.began) > 2*health.ShortestAttempt(k.permit.Node.RoundTrip()))
+	return !evidence.Proven && k.clock.Left > 2*health.ShortestAttempt(k.permit.Node.RoundTrip())
 }
 
 // awaitLargePing waits for a large ping of the attempt's node, and gives the attempt its time again.
@@ -164,7 +169,8 @@ func (k *Call) awaitLargePing(ctx context.Context) error {
 		k.Wait.Err = limit.Err()
 		return err
 	}
-	k.Wait.Until = health.AttemptDeadline(ctx, time.Now())
+	k.readClock(ctx)
+	k.startWait()
 	return nil
 }
 

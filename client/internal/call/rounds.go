@@ -25,8 +25,9 @@ func (k *Call) Round(ctx context.Context, nodes []string, connect time.Duration,
 	for r.tried < len(r.nodes) {
 		k.Node = r.nodes[r.tried]
 		r.tried++
+		k.readClock(ctx)
 		k.begin()
-		k.Wait = transport.Wait{Until: k.began.Add(connect)} // Exchange.Send does not obey it
+		k.Wait = transport.Wait{Now: k.began, Until: k.began.Add(connect)} // Exchange.Send does not obey it
 		traced, span := k.traceAttempt(ctx)
 		err := k.send(traced)
 		tracing.End(span, err)

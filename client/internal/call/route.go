@@ -95,6 +95,7 @@ func (k *Call) plan(ctx context.Context) *store.Error {
 		// If the only replica of a group refuses a call, the group may have just moved.
 		moved := k.Reach == transport.Answered && k.progress.last.Code == store.Unavailable && len(k.members()) == 1
 		k.Keyspace = k.Caller.Discovery.Renew(ctx, k.Keyspace, moved)
+		k.readClock(ctx)
 	}
 	if (again || k.Changes()) && k.Caller.Router.WasMigrated(k.Keyspace) { // a write may have waited for its number
 		return route.Migrated()
@@ -106,8 +107,9 @@ func (k *Call) plan(ctx context.Context) *store.Error {
 	case k.Hosts != nil:
 		k.route.first = k.Hosts.Host(k.Group)
 	}
-	k.Caller.Discovery.SurveyIfDue()
-	nodes, due, skipped := k.Caller.Router.Order(k.route.space[:0], k.trustingNeed(), members, k.route.first)
+	k.Caller.Discovery.SurveyIfDue(k.clock.Now)
+	need := k.trustingNeed()
+	nodes, due, skipped := k.Caller.Router.Order(k.route.space[:0], &need, members, k.route.first, k.clock.Now)
 	if skipped != nil && !again { // a call counts once
 		skipped.NoteSkipped()
 	}

@@ -96,10 +96,13 @@ func (k *Call) isLocalGet() bool { return k.Kind.routing == toNearest && k.Name 
 // Begin sets when the attempt is late, and when its time is up.
 func (k *Call) Begin(ctx context.Context) {
 	c, remote, waits := k.Caller, k.Conn != nil, k.waits()
+	if !k.Wait.Now.Equal(k.clock.Now) { // the transport has waited for a connection
+		k.readClock(ctx)
+	}
 	if remote {
 		k.tapped.Send()
 		k.allowForRoundTrip()
-		k.setBriefWait(ctx)
+		k.setBriefWait()
 	}
 	k.Wait.NodeIgnoresUntil = waits.forQuorum()
 	if waits == untilDeadline || k.progress.received+1 == c.Attempts {
@@ -108,7 +111,7 @@ func (k *Call) Begin(ctx context.Context) {
 		k.schedulePing()
 	}
 	if remote && k.isLocalGet() && !k.Hedge && k.progress.received == 0 && c.Attempts > 1 {
-		k.scheduleEarlyEnd(ctx)
+		k.scheduleEarlyEnd()
 	}
 }
 
@@ -119,22 +122,19 @@ func (k *Call) allowForRoundTrip() {
 	if w.RoundTrip == 0 {
 		k.Caller.Discovery.Ping(k.Node) // measures it for later attempts
 	}
-	if least := k.began.Add(health.ShortestAttempt(w.RoundTrip)); w.Until.Before(least) {
-		w.Until = least
+	if least := health.ShortestAttempt(w.RoundTrip); least > minWait && w.Until.Sub(k.began) < least {
+		w.Until = k.began.Add(least)
 	}
 }
 
 // setBriefWait makes an ap write from outside the cluster wait only briefly for its session, in its first round of
 // the replicas. The session may have used the other side of a partition.
-func (k *Call) setBriefWait(ctx context.Context) {
-	if k.Kind.repeats != atSameNode || k.SessionWait > 0 || k.Caller.Local != nil {
+func (k *Call) setBriefWait() {
+	if k.Kind.repeats != atSameNode || k.SessionWait > 0 || k.Caller.Local != nil || k.clock.End.IsZero() {
 		return
 	}
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return
-	}
-	r, left, replicas := k.writeRequest(), time.Until(deadline), len(k.route.nodes)
+	left, replicas := k.clock.Left, len(k.route.nodes)
+	r := k.writeRequest()
 	k.briefWait = k.route.rounds == 1 && replicas > 1 && k.Caller.Attempts > 1 && left > 2*minWait
 	r.SessionWaitNs = 0
 	if k.briefWait {
@@ -148,13 +148,10 @@ func (k *Call) schedulePing() {
 }
 
 // scheduleEarlyEnd makes a get late when it takes longer than gets usually do at its node, if time remains for another.
-func (k *Call) scheduleEarlyEnd(ctx context.Context) {
-	limit, now := k.permit.Node.ReadLimit(), k.Wait.Began()
-	if limit == 0 || limit >= maxWait {
-		return
-	}
-	if deadline, ok := ctx.Deadline(); !ok || deadline.Sub(now) >= limit+minWait {
-		k.Wait.LateAt = now.Add(limit)
+func (k *Call) scheduleEarlyEnd() {
+	limit := k.permit.Node.ReadLimit()
+	if limit != 0 && limit < maxWait && k.clock.Left >= limit+minWait {
+		k.Wait.LateAt = k.clock.Now.Add(limit)
 	}
 }
 
@@ -167,7 +164,7 @@ func (k *Call) observe(now time.Time) observation {
 		answered:      node.AnsweredSince(k.since),
 		present:       node.PresentSince(k.since),
 		justPresent:   node.PresentSince(now.Add(-ableCheck / 2)),
-		unable:        node.Standing(need, now).Rank == health.Unable,
+		unable:        node.Standing(&need, now).Rank == health.Unable,
 	}
 	o.arriving = o.remote && k.Conn.Transfers.Idle(k.began) < stall.Slow
 	if leader := router.Leader(k.Group); slices.Contains(k.route.untried(), leader) {

@@ -16,20 +16,13 @@ const (
 	MaxWait = 700 * time.Millisecond
 )
 
-// AttemptDeadline returns when an attempt that begins now must end: after half of the call's remaining
-// time, but not before MinWait or after MaxWait.
-func AttemptDeadline(ctx context.Context, now time.Time) time.Time {
-	part := MaxWait
-	if deadline, ok := ctx.Deadline(); ok {
-		part = min(MaxWait, max(deadline.Sub(now)/2, MinWait))
-	}
-	return now.Add(part)
-}
+// AttemptTime returns how long an attempt may take: half of the time that its call has left, but between MinWait and
+// MaxWait.
+func AttemptTime(left time.Duration) time.Duration { return min(MaxWait, max(left/2, MinWait)) }
 
-// WithAttemptDeadline returns a context with the AttemptDeadline as a soft deadline.
+// WithAttemptDeadline returns a context with the AttemptTime as a soft deadline.
 func WithAttemptDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	now := time.Now()
-	return deadline.WithSoft(ctx, AttemptDeadline(ctx, now).Sub(now))
+	return deadline.WithSoft(ctx, AttemptTime(deadline.Read(ctx).Left))
 }
 
 // VerdictOf returns the verdict on a node that has not answered since began. ended is the reason

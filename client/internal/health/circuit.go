@@ -45,7 +45,9 @@ func (c *circuit) init(b Breaker) {
 		WithDelay(b.Open).
 		WithJitterFactor(0.1). // clients do not come back all at once
 		OnStateChanged(func(e circuitbreaker.StateChangedEvent) {
-			c.state, c.version, c.changedAt, c.events = e.NewState, c.version+1, time.Now(), append(c.events, e)
+			c.state, c.changedAt = e.NewState, time.Now()
+			c.version++
+			c.events = append(c.events, e)
 		}).Build()
 }
 
@@ -54,7 +56,12 @@ func (c *circuit) closed() bool { return c.state == circuitbreaker.ClosedState }
 // diverts reports whether a call should use an equally ranked node instead. During the slow start, a shrinking
 // share of the calls does.
 func (c *circuit) diverts(now time.Time) bool {
-	return !c.closed() || c.version > 0 && rand.Float64()*float64(c.config.SlowStart) > float64(now.Sub(c.changedAt))
+	return !c.closed() || (!c.settled(now) && rand.Float64()*float64(c.config.SlowStart) > float64(now.Sub(c.changedAt)))
+}
+
+// settled reports whether the circuit is closed, and its slow start is over.
+func (c *circuit) settled(now time.Time) bool {
+	return c.closed() && (c.version == 0 || now.Sub(c.changedAt) >= c.config.SlowStart)
 }
 
 // note counts a request that was admitted in the given version. A probe that was given up counts as failed, because

@@ -4,6 +4,7 @@ package health
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/failsafe-go/failsafe-go/circuitbreaker"
@@ -16,6 +17,10 @@ const handover = time.Second
 // Node is what a client knows of a node by how it responds. It is safe for concurrent use.
 type Node struct {
 	notify func(from, to circuitbreaker.State)
+
+	// healthy is set while Assess would return the same for every call: Good, not diverted, and no ping. Assess sets it,
+	// and every event clears it, except for a call that the node has served.
+	healthy atomic.Bool
 
 	mu sync.Mutex
 	record
@@ -32,8 +37,9 @@ func New(name string, near bool, b Breaker, notify func(from, to circuitbreaker.
 	return n
 }
 
-// unlock frees mu and reports the events that occurred under it.
+// unlock frees mu after a change, and reports the events that occurred under it.
 func (n *Node) unlock() {
+	n.healthy.Store(false)
 	events := n.circuit.events
 	n.circuit.events = nil
 	n.mu.Unlock()
@@ -43,18 +49,22 @@ func (n *Node) unlock() {
 }
 
 // Standing ranks the node for a call, by the evidence that is still valid at the given time.
-func (n *Node) Standing(need Need, at time.Time) Standing {
+func (n *Node) Standing(need *Need, at time.Time) Standing {
 	n.mu.Lock()
-	defer n.unlock()
+	defer n.mu.Unlock()
 	return rank(&n.record, need, at)
 }
 
 // Assess returns the rank of the node, whether its circuit diverts the call, and whether it is time for a ping that
-// finds out if the node is back.
-func (n *Node) Assess(need Need, now time.Time) (r Rank, diverted, pingDue bool) {
+// finds out if the node is back. It ranks the node only after a failure or a report.
+func (n *Node) Assess(need *Need, now time.Time) (r Rank, diverted, pingDue bool) {
+	if n.healthy.Load() {
+		return Good, false, false
+	}
 	n.mu.Lock()
-	defer n.unlock()
-	r = n.rankFor(&need, now)
+	defer n.mu.Unlock()
+	n.healthy.Store(n.goodForAll() && n.circuit.settled(now))
+	r = n.rankFor(need, now)
 	penaltyOver := r == Suspect && !now.Before(later(n.penaltyEnd(need.Class), n.large.retryAt))
 	return r, n.circuit.diverts(now), n.mayBeBack(now) || penaltyOver
 }
@@ -73,17 +83,21 @@ type Permit struct {
 	Probe   bool  // the attempt decides about a half-open circuit
 	version uint64
 
-	// The holder sets these. Took is zero except for a read that the node has served without others.
+	// The holder sets these. Get marks a read that the node serves without others.
 	Class Class
 	Began time.Time
-	Took  time.Duration
+	Get   bool
 }
 
 // Admit returns a permit, or false if the circuit is open.
 func (n *Node) Admit() (Permit, bool) {
 	n.mu.Lock()
-	defer n.unlock()
 	c := &n.circuit
+	if c.closed() {
+		defer n.mu.Unlock()
+		return n.permit()
+	}
+	defer n.unlock()
 	if c.state == circuitbreaker.OpenState && time.Since(c.changedAt) >= soleRetry {
 		c.breaker.HalfOpen()
 	}
@@ -98,18 +112,32 @@ func (n *Node) permit() (Permit, bool) {
 	return Permit{Node: n, Probe: !n.circuit.closed(), version: n.circuit.version}, true
 }
 
-// Done notes the result of the attempt.
-func (p Permit) Done(v Verdict) {
+// Done notes the result of an attempt that has just ended without success.
+func (p *Permit) Done(v Verdict) {
 	n := p.Node
 	if n == nil {
 		return
 	}
 	n.mu.Lock()
 	defer n.unlock()
-	if p.Took > 0 {
-		n.readTimes.note(p.Took)
-	}
 	n.circuit.note(n.note(v, p.Class, p.Began, time.Now()), p.version)
+}
+
+// Served notes an attempt that has succeeded now, and how long it took. That corrects a round trip which was measured at
+// a busy moment.
+func (p *Permit) Served(now time.Time, took time.Duration) {
+	n := p.Node
+	n.mu.Lock()
+	n.roundTrip = min(n.roundTrip, took)
+	if p.Get {
+		n.readTimes.note(took)
+	}
+	n.circuit.note(n.note(Answered, p.Class, p.Began, now), p.version)
+	if len(n.circuit.events) > 0 { // a success may complete the number of calls from which failures count
+		n.unlock()
+	} else {
+		n.mu.Unlock()
+	}
 }
 
 // BeginPing returns when the ping in progress began. If mine is set, it is a new one, which the caller must send and
@@ -119,9 +147,11 @@ func (n *Node) BeginPing() (began time.Time, mine bool) {
 	defer n.unlock()
 	mine = n.pingBegan.IsZero()
 	if mine {
-		n.pingBegan, n.pingMet, n.pingPermit = time.Now(), false, Permit{}
+		n.pingBegan = time.Now()
+		n.pingMet = false
+		n.pingPermit = Permit{}
 		// Calls may ask for many pings of a silent node. The circuit counts the first, and then one in each period.
-		if n.mayBeBack(n.pingBegan) || n.circuit.closed() && n.silentAt.IsZero() {
+		if n.mayBeBack(n.pingBegan) || (n.circuit.closed() && n.silentAt.IsZero()) {
 			n.pingPermit, _ = n.permit()
 		}
 	}
@@ -136,11 +166,10 @@ func (n *Node) EndPing(v Verdict) (again bool) {
 	p, now := n.pingPermit, time.Now()
 	if n.pingMet {
 		v = Excused
-	} else if n.pingFailedAt = now; n.silentAt.IsZero() || !now.Before(n.missed.until) {
-		n.silentAt = now
-		n.missed.impose(now, false)
+	} else {
+		n.noteLostPing(now)
 	}
-	if p.Probe || p.Node != nil && v == TimedOut {
+	if p.Probe || (p.Node != nil && v == TimedOut) {
 		n.circuit.note(v, p.version)
 	}
 	if p.Probe && n.circuit.closed() && n.missed.length <= SuspectFor {
@@ -181,28 +210,28 @@ func (n *Node) Close() {
 // MayLead reports whether a node that others name as leader is worth a call.
 func (n *Node) MayLead() bool {
 	n.mu.Lock()
-	defer n.unlock()
-	return n.silentAt.IsZero() || time.Since(n.silentAt) > handover && n.circuit.closed()
+	defer n.mu.Unlock()
+	return n.silentAt.IsZero() || (time.Since(n.silentAt) > handover && n.circuit.closed())
 }
 
 // AnsweredSince reports whether the node has responded to any call since t.
 func (n *Node) AnsweredSince(t time.Time) bool {
 	n.mu.Lock()
-	defer n.unlock()
+	defer n.mu.Unlock()
 	return n.answeredAt.After(t)
 }
 
 // PresentSince reports whether the node has sent the topology since t.
 func (n *Node) PresentSince(t time.Time) bool {
 	n.mu.Lock()
-	defer n.unlock()
+	defer n.mu.Unlock()
 	return n.reportedAt.After(t)
 }
 
 // ReadLimit returns how long a read may take before it is late; zero if that is unknown.
 func (n *Node) ReadLimit() time.Duration {
 	n.mu.Lock()
-	defer n.unlock()
+	defer n.mu.Unlock()
 	return n.readTimes.limit()
 }
 
@@ -210,13 +239,13 @@ func (n *Node) ReadLimit() time.Duration {
 // zero before the first such request.
 func (n *Node) RoundTrip() time.Duration {
 	n.mu.Lock()
-	defer n.unlock()
+	defer n.mu.Unlock()
 	return n.roundTrip
 }
 
 // LimitRoundTrip records the duration of a call, which corrects a measurement from a busy moment.
 func (n *Node) LimitRoundTrip(took time.Duration) {
 	n.mu.Lock()
-	defer n.unlock()
+	defer n.mu.Unlock()
 	n.roundTrip = min(n.roundTrip, max(took, 1))
 }

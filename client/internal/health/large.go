@@ -30,7 +30,7 @@ type LargeEvidence struct {
 // LargeEvidence returns whether large packets reach the node and come back.
 func (n *Node) LargeEvidence() LargeEvidence {
 	n.mu.Lock()
-	defer n.unlock()
+	defer n.mu.Unlock()
 	l, now := &n.large, time.Now()
 	if l.doubted {
 		return LargeEvidence{Doubted: true, PingDue: !now.Before(l.retryAt)}

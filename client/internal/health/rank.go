@@ -58,9 +58,9 @@ type Standing struct {
 func (s Standing) Able() bool { return s.Current && s.Rank < Unable }
 
 // rank is the one rule by which the client compares the health of nodes. It reads no clock and changes nothing.
-func rank(r *record, need Need, now time.Time) Standing {
+func rank(r *record, need *Need, now time.Time) Standing {
 	leads, own := r.name == need.Leader, r.name == need.Own
-	s := Standing{Rank: r.rankFor(&need, now)}
+	s := Standing{Rank: r.rankFor(need, now)}
 	switch {
 	case s.Rank == Silent:
 		return Standing{Silent, within(evidenceFor, r.pingFailedAt, now), leads || own}
@@ -69,7 +69,8 @@ func rank(r *record, need Need, now time.Time) Standing {
 	case s.Rank == Unable:
 		return Standing{Rank: Unable, Current: true}
 	}
-	majority, unable, evidence := need.Class&Majority != 0, r.reportedUnable(&need), r.respondedAt
+	majority, unable := need.Class&Majority != 0, r.reportedUnable(need)
+	evidence := r.respondedAt
 	if unable || majority || need.Reported {
 		evidence = r.reportedAt
 	}
@@ -100,6 +101,19 @@ func (r *record) rankFor(need *Need, now time.Time) Rank {
 		return Suspect
 	}
 	return Good
+}
+
+// goodForAll reports whether rankFor returns Good for every need, until the record changes.
+func (r *record) goodForAll() bool {
+	if !r.silentAt.IsZero() || r.large.doubted || len(r.report.NotServing)+len(r.report.NoMajority) > 0 {
+		return false
+	}
+	for class := range classes {
+		if r.penalized(class) {
+			return false
+		}
+	}
+	return true
 }
 
 // reportedUnable reports whether the node's last report, however old, says that it does not meet the need.

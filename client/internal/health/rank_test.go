@@ -17,7 +17,7 @@ func replay(t *testing.T, class Class, history string) *Node {
 	n := New("n1", false, defaults, func(_, _ circuitbreaker.State) {})
 	group := map[store.GroupID]bool{{}: true}
 	call := func(v Verdict, class Class, took time.Duration) func() {
-		return func() { Permit{Node: n, Class: class, Began: time.Now().Add(-took)}.Done(v) }
+		return func() { (&Permit{Node: n, Class: class, Began: time.Now().Add(-took)}).Done(v) }
 	}
 	report := func(r Report) func() { return func() { n.NoteReport(r, time.Now(), 80*time.Millisecond) } }
 	events := map[string]func(){
@@ -26,6 +26,16 @@ func replay(t *testing.T, class Class, history string) *Node {
 		"timeout": call(TimedOut, class, time.Second), "cancel": call(CallerLeft, class, 0),
 		"report": report(Report{}), "no-majority": report(Report{NoMajority: group}), "not-serving": report(Report{NotServing: group}),
 		"ping": func() { n.BeginPing() }, "lost": func() { n.EndPing(TimedOut) }, "near": func() { n.near = true },
+		"assess":       func() { n.Assess(&Need{}, time.Now()) },
+		"served":       func() { (&Permit{Node: n, Class: class, Began: time.Now()}).Served(time.Now(), 1) },
+		"ping-lost":    func() { n.BeginPing(); n.EndPing(TimedOut) },
+		"large-lost":   func() { n.BeginLargePing(); n.EndLargePing(time.Now(), TimedOut) },
+		"large-passed": func() { n.BeginLargePing(); n.EndLargePing(time.Now(), Answered) },
+		"outage": func() { // a success may now open the circuit
+			for range defaults.Calls - 1 - min(n.circuit.breaker.Metrics().Executions(), defaults.Calls-1) {
+				n.circuit.breaker.RecordFailure()
+			}
+		},
 	}
 	for word := range strings.FieldsSeq(history) {
 		if pause, err := time.ParseDuration(word); err == nil {
@@ -87,7 +97,7 @@ func TestRank(t *testing.T) {
 			var got []string
 			for _, need := range needs {
 				n := replay(t, need.Class, history)
-				s := rank(&n.record, need, time.Now())
+				s := rank(&n.record, &need, time.Now())
 				got = append(got, "GSUQ"[s.Rank:s.Rank+1]+map[bool]string{true: "c"}[s.Current]+map[bool]string{true: "r"}[s.Ready])
 			}
 			if !slices.Equal(got, strings.Fields(want)) {
@@ -108,7 +118,7 @@ func TestPenaltyGrowsWithEachRelapse(t *testing.T) {
 			"failure 1m failure 1m failure 1m failure 1m failure": time.Minute,
 		} {
 			n, began := replay(t, Binds, history+" report"), time.Now()
-			for n.Standing(Need{Class: Binds}, time.Now()).Rank == Suspect {
+			for n.Standing(&Need{Class: Binds}, time.Now()).Rank == Suspect {
 				time.Sleep(time.Second)
 				n.NoteReport(Report{}, time.Now(), 0)
 			}
@@ -123,6 +133,31 @@ func TestTimeoutsAtANodeThatAnswersOthersOpenNoCircuit(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		if n := replay(t, 0, "answer"+strings.Repeat(" timeout", 100)); !n.circuit.closed() {
 			t.Error("the circuit has opened")
+		}
+	})
+}
+
+// Every history of up to four events is tried. Assess runs after each, so that it may remember a healthy node.
+func TestAssessRemembersOnlyWhatNoEventHasChanged(t *testing.T) {
+	events := strings.Fields("served answer failure other-failure timeout cancel report no-majority not-serving ping-lost large-lost large-passed outage 6s")
+	linktest.Bubble(t, func(t *testing.T) {
+		var try func(history string, more int)
+		try = func(history string, more int) {
+			n := replay(t, Binds|Large, history)
+			for _, need := range []Need{{}, {Class: Binds | Large}, {Class: Binds | Large | CP}, {Class: Majority}} {
+				if n.healthy.Load() && (n.rankFor(&need, time.Now()) != Good || !n.circuit.settled(time.Now())) {
+					t.Fatalf("after %q the node counts as healthy for %+v", history, need)
+				}
+			}
+			for i := 0; more > 0 && i < len(events); i++ {
+				try(history+" assess "+events[i], more-1)
+			}
+		}
+		try("", 4)
+		for _, history := range []string{"assess", "assess served", "timeout 6s served assess served"} {
+			if !replay(t, 0, history).healthy.Load() {
+				t.Errorf("after %q the node is ranked again", history)
+			}
 		}
 	})
 }

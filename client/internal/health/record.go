@@ -115,18 +115,31 @@ func (r *record) note(v Verdict, class Class, began, now time.Time) Verdict {
 		fallthrough
 	case v == Failed:
 		r.noteResponse(began, now)
-		r.answeredAt, r.abandonedAt, r.missed.until = now, time.Time{}, time.Time{}
+		r.answeredAt = now
+		r.abandonedAt, r.missed.until = time.Time{}, time.Time{}
 	case v == CallerLeft && r.abandonedAt.IsZero():
 		r.abandonedAt = now
 	case v == TimedOut, v == TimedOutEarly, v == CallerLeft && now.Sub(r.abandonedAt) >= MinWait:
 		// The penalty grows only if the node was back since the last one began.
 		r.missed.impose(now, v == TimedOut && r.respondedAt.After(r.missed.lapsedAt.Add(-r.missed.length)))
-		r.silentAt, r.abandonedAt, r.readTimes = now, time.Time{}, readTimes{} // it may be slow from now on
+		r.silentAt, r.abandonedAt = now, time.Time{}
+		r.readTimes = readTimes{} // it may be slow from now on
 	}
 	return v
 }
 
+// noteLostPing makes the node silent. Further pings during its penalty do not prolong that.
+func (r *record) noteLostPing(now time.Time) {
+	r.pingFailedAt = now
+	if r.silentAt.IsZero() || !now.Before(r.missed.until) {
+		r.silentAt = now
+		r.missed.impose(now, false)
+	}
+}
+
 func (r *record) noteResponse(began, now time.Time) {
-	r.respondedAt, r.reachedAt, r.pingMet = now, later(r.reachedAt, began), true
+	r.respondedAt = later(r.respondedAt, now) // callers read the clock before they get the lock
+	r.reachedAt = later(r.reachedAt, began)
+	r.pingMet = true
 	r.silentAt, r.pingFailedAt = time.Time{}, time.Time{}
 }

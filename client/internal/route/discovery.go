@@ -63,7 +63,7 @@ func (d *Discovery) endpoints() (nodes, seeds []transport.Endpoint) {
 	for _, n := range d.router.Topology().Nodes {
 		names = append(names, n.Name)
 	}
-	order, due, _ := d.router.Order(nil, health.Need{}, names, "")
+	order, due, _ := d.router.Order(nil, &health.Need{}, names, "", time.Now())
 	d.Ping(due...)
 	for _, node := range order {
 		nodes = append(nodes, transport.Endpoint{Node: node})
@@ -198,7 +198,7 @@ func (d *Discovery) refresh() {
 	if _, fetched := d.router.lastFetch(); time.Since(fetched) > fresh && d.Fetch(ctx, "") != nil {
 		return // the old topology remains in use
 	}
-	d.SurveyIfDue()
+	d.SurveyIfDue(time.Now())
 }
 
 // Renew returns the current state of the keyspace. If the topology is suspect or not fresh, it is fetched
@@ -311,8 +311,8 @@ func (d *Discovery) noteOtherCluster(e transport.Endpoint, other shard.Topology)
 }
 
 // SurveyIfDue measures the round trips to the nodes in the background, if it is time for that.
-func (d *Discovery) SurveyIfDue() {
-	if !d.router.surveyDue() {
+func (d *Discovery) SurveyIfDue(now time.Time) {
+	if !d.router.surveyDue(now) {
 		return
 	}
 	nodes := d.router.toSurvey()

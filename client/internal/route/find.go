@@ -25,7 +25,7 @@ func (r *Router) HeadStart(node string) time.Duration {
 
 // Standing ranks a node for a call now.
 func (r *Router) Standing(node string, need health.Need) health.Standing {
-	return r.Node(node).Standing(need, time.Now())
+	return r.Node(node).Standing(&need, time.Now())
 }
 
 // Rank returns the rank of a node for a call that needs only a response.

@@ -41,8 +41,8 @@ const (
 )
 
 // surveyDue reports whether the caller must survey the nodes now.
-func (r *Router) surveyDue() bool {
-	age, next := int64(time.Since(r.born)), r.surveyed.Load()
+func (r *Router) surveyDue(now time.Time) bool {
+	age, next := int64(now.Sub(r.born)), r.surveyed.Load()
 	return age >= next && r.surveyed.CompareAndSwap(next, age+int64(surveyEvery))
 }
 
@@ -109,16 +109,17 @@ type place struct {
 	lot      int
 }
 
-func (a place) compareNearness(b place) int {
-	return cmp.Or(int(a.distance-b.distance), cmp.Compare(a.lot, b.lot))
+func (a place) nearerThan(b place) bool {
+	return a.distance < b.distance || (a.distance == b.distance && a.lot < b.lot)
 }
-func (a place) compare(b place) int { return cmp.Or(int(a.rank-b.rank), a.compareNearness(b)) }
+
+func (a place) before(b place) bool { return a.rank < b.rank || (a.rank == b.rank && a.nearerThan(b)) }
 
 // Order appends the nodes to out, which is empty, in the order in which a call tries them: by rank, and within a rank
 // the one given as first, the near one, the others by distance, and those whose circuits divert the call. It also
 // returns the nodes that the caller must ping, and the node that only its rank keeps from being first, or nil.
-func (r *Router) Order(out []string, need health.Need, nodes []string, first string) (_, due []string, skipped *health.Node) {
-	places, now := make([]place, 0, 8), time.Now()
+func (r *Router) Order(out []string, need *health.Need, nodes []string, first string, now time.Time) (_, due []string, skipped *health.Node) {
+	places := make([]place, 0, 8)
 	var preferred place
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -140,14 +141,15 @@ func (r *Router) Order(out []string, need health.Need, nodes []string, first str
 		if diverted && node != first {
 			at.distance += farthest
 		}
-		if i == 0 || at.compareNearness(preferred) < 0 {
+		if i == 0 || at.nearerThan(preferred) {
 			preferred, skipped = at, p.Node
 		}
-		out, places = append(out, node), append(places, at)
-		for j := i; j > 0 && at.compare(places[j-1]) <= 0; j-- { // a group has few members
-			out[j], out[j-1] = out[j-1], out[j]
-			places[j], places[j-1] = places[j-1], places[j]
+		out, places = append(out, ""), append(places, place{})
+		j := i
+		for ; j > 0 && at.before(places[j-1]); j-- { // a group has few members
+			out[j], places[j] = out[j-1], places[j-1]
 		}
+		out[j], places[j] = node, at
 	}
 	if skipped != nil && preferred == places[0] {
 		skipped = nil

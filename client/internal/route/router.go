@@ -278,7 +278,7 @@ func (r *Router) nextCandidate(group store.GroupID, members []string) string {
 	}
 	r.searches[group] = search{s.began, now, s.turn + 1}
 	for i := range members {
-		if node := members[(s.turn+i)%len(members)]; r.state(node).Standing(health.Need{Class: health.CP | health.Majority}, now).Rank == health.Good {
+		if node := members[(s.turn+i)%len(members)]; r.state(node).Standing(&health.Need{Class: health.CP | health.Majority}, now).Rank == health.Good {
 			return node
 		}
 	}

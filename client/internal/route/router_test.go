@@ -27,15 +27,15 @@ func TestRouterIgnoresAnOlderTopology(t *testing.T) {
 func TestTheNearNodeComesAfterTheLeaderAndBeforeTheOthers(t *testing.T) {
 	r := New(Config{Near: "n4", Breaker: breaker})
 	nodes := []string{"n1", "n2", "n3", "n4", "n5"}
-	if got, _, _ := r.Order(nil, health.Need{}, nodes, "n2"); got[0] != "n2" || got[1] != "n4" {
+	if got, _, _ := r.Order(nil, &health.Need{}, nodes, "n2", time.Now()); got[0] != "n2" || got[1] != "n4" {
 		t.Errorf("with a leader: %v", got)
 	}
-	if got, _, _ := r.Order(nil, health.Need{}, nodes, ""); got[0] != "n4" {
+	if got, _, _ := r.Order(nil, &health.Need{}, nodes, "", time.Now()); got[0] != "n4" {
 		t.Errorf("without: %v", got)
 	}
 	leave, _ := r.Node("n4").Admit()
 	leave.Done(health.TimedOutEarly)
-	if got, _, _ := r.Order(nil, health.Need{}, nodes, ""); got[4] != "n4" {
+	if got, _, _ := r.Order(nil, &health.Need{}, nodes, "", time.Now()); got[4] != "n4" {
 		t.Errorf("after it was silent: %v", got)
 	}
 }
@@ -69,7 +69,7 @@ func TestNodesAreOrderedByRoundTrip(t *testing.T) {
 			took, _ := time.ParseDuration(node)
 			r.noteRoundTrip(node, took)
 		}
-		if got, _, _ := r.Order(nil, health.Need{}, nodes, ""); !slices.Equal(got, nodes) {
+		if got, _, _ := r.Order(nil, &health.Need{}, nodes, "", time.Now()); !slices.Equal(got, nodes) {
 			t.Errorf("offset %d: %v", offset, got)
 		}
 	}
@@ -83,7 +83,7 @@ func TestNewClientPrefersTheZoneOfItsFastestSeed(t *testing.T) {
 		if err := r.learn(shard.Topology{Cluster: "c", Node: "seed", Nodes: nodes}); err != nil {
 			t.Fatal(err)
 		}
-		if got, _, _ := r.Order(nil, health.Need{}, []string{"n1", "n2", "n3"}, ""); got[0] != "n2" {
+		if got, _, _ := r.Order(nil, &health.Need{}, []string{"n1", "n2", "n3"}, "", time.Now()); got[0] != "n2" {
 			t.Errorf("offset %d: %v", offset, got)
 		}
 	}
@@ -93,14 +93,14 @@ func TestEachClientHasOneOrderOfEquallyNearNodes(t *testing.T) {
 	clients := make(map[string]int)
 	for range 3000 {
 		r := New(Config{Breaker: breaker})
-		all, _, _ := r.Order(nil, health.Need{}, []string{"n1", "n2", "n3", "n4", "n5"}, "")
+		all, _, _ := r.Order(nil, &health.Need{}, []string{"n1", "n2", "n3", "n4", "n5"}, "", time.Now())
 		for _, members := range [][]string{{"n1", "n2", "n3"}, {"n3", "n1", "n2"}, {"n5", "n2", "n4"}} {
 			want := slices.DeleteFunc(slices.Clone(all), func(node string) bool { return !slices.Contains(members, node) })
-			if got, _, _ := r.Order(nil, health.Need{}, members, ""); !slices.Equal(got, want) {
+			if got, _, _ := r.Order(nil, &health.Need{}, members, "", time.Now()); !slices.Equal(got, want) {
 				t.Fatalf("a group has the order %v, and the cluster %v", got, all)
 			}
 		}
-		group, _, _ := r.Order(nil, health.Need{}, []string{"n1", "n2", "n3"}, "")
+		group, _, _ := r.Order(nil, &health.Need{}, []string{"n1", "n2", "n3"}, "", time.Now())
 		clients[group[0]]++
 	}
 	if min(clients["n1"], clients["n2"], clients["n3"]) < 830 {

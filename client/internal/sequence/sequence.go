@@ -55,21 +55,35 @@ type Number struct {
 
 // Open opens a session if there is none.
 func (n *Numbers) Open(ctx context.Context) error {
-	_, err := n.ledger(ctx)
+	if n.inUse() != nil {
+		return nil
+	}
+	_, err := n.openLedger(ctx)
 	return err
 }
 
-// Next is Open, and returns the number of a new write, which the caller must release.
-func (n *Numbers) Next(ctx context.Context) (Number, error) {
-	l, err := n.ledger(ctx)
-	if err != nil {
-		return Number{}, err
+// Next is Open, and returns the number of a new write, which the caller must release. It also reports whether it has
+// waited, for a session or for earlier writes.
+func (n *Numbers) Next(ctx context.Context) (_ Number, waited bool, err error) {
+	l := n.inUse()
+	if l == nil {
+		waited = true
+		l, err = n.openLedger(ctx)
+		if err != nil {
+			return Number{}, waited, err
+		}
 	}
-	r, err := l.add(ctx)
-	if err != nil {
-		return Number{}, err
+	for ; ; waited = true {
+		r, freed := l.tryAdd()
+		if freed == nil {
+			return Number{r, n, l}, waited, nil
+		}
+		select {
+		case <-freed:
+		case <-ctx.Done():
+			return Number{}, true, store.Expired(ctx, "earlier writes of this client")
+		}
 	}
-	return Number{r, n, l}, nil
 }
 
 // Release lets the group forget its response to a write that has ended with err. Further calls do nothing.
@@ -84,13 +98,18 @@ func (n *Number) Release(err error) {
 	n.ledger = nil
 }
 
-func (n *Numbers) ledger(ctx context.Context) (*ledger, error) {
-	if l := n.current.Load(); l != nil {
-		if !l.idle() {
-			return l, nil
-		}
+// inUse returns the ledger of the open session, or nil. It gives up a session that was idle.
+func (n *Numbers) inUse() *ledger {
+	l := n.current.Load()
+	if l != nil && l.idle() {
 		n.current.CompareAndSwap(l, nil)
+		return nil
 	}
+	return l
+}
+
+// openLedger opens a session, unless another caller does so first.
+func (n *Numbers) openLedger(ctx context.Context) (*ledger, error) {
 	if !deadline.Acquire(ctx, n.opening) {
 		return nil, store.Expired(ctx, "the leader to respond to an earlier write")
 	}
@@ -114,21 +133,7 @@ func (l *ledger) idle() bool {
 	return len(l.open) == 0 && store.Elapsed(l.used, time.Now()) > maxIdle
 }
 
-// add returns the next number once it is within the window.
-func (l *ledger) add(ctx context.Context) (store.Request, error) {
-	for {
-		r, wait := l.tryAdd()
-		if wait == nil {
-			return r, nil
-		}
-		select {
-		case <-wait:
-		case <-ctx.Done():
-			return r, store.Expired(ctx, "earlier writes of this client")
-		}
-	}
-}
-
+// tryAdd returns the next number if it is within the window, and otherwise a channel that is closed when a write ends.
 func (l *ledger) tryAdd() (r store.Request, wait <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -147,7 +152,8 @@ func (l *ledger) tryAdd() (r store.Request, wait <-chan struct{}) {
 func (l *ledger) remove(number uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if delete(l.open, number); len(l.open) == 0 {
+	delete(l.open, number)
+	if len(l.open) == 0 {
 		l.used = time.Now()
 	}
 	l.freed.All()

@@ -14,12 +14,12 @@ import (
 func TestNumbersDoNotRunAheadOfTheLowestOpenByMoreThanTheWindow(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		n := New(func(context.Context) (uint64, error) { return 7, nil })
-		slow, err := n.Next(t.Context())
+		slow, _, err := n.Next(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i := range Window - 1 {
-			r, err := n.Next(t.Context())
+			r, _, err := n.Next(t.Context())
 			if err != nil || r.Number-r.Lowest >= Window {
 				t.Fatalf("write %d: %+v, %v", i, r, err)
 			}
@@ -27,7 +27,7 @@ func TestNumbersDoNotRunAheadOfTheLowestOpenByMoreThanTheWindow(t *testing.T) {
 		}
 		got := make(chan store.Request)
 		go func() {
-			r, err := n.Next(t.Context())
+			r, _, err := n.Next(t.Context())
 			if err != nil {
 				t.Error(err)
 			} else {

@@ -143,6 +143,7 @@ func (cc *Conn) exchange(ctx context.Context, x *Exchange) (Reach, error) {
 		if came, err := via.sendAs(ctx, k, x, unary); came != Unsent || x.Wait.Err != nil {
 			return came, err
 		}
+		x.Wait.Now = time.Now()
 	}
 	return cc.sendAs(ctx, k, x, unary)
 }

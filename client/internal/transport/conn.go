@@ -307,6 +307,7 @@ func (cc *Conn) openStream(ctx context.Context, w *Wait) (_ *multiplex.Stream, e
 			w.Err = limit.Err()
 		}
 		limit.Free()
+		w.Now = time.Now()
 	}()
 	if !deadline.Acquire(limit, cc.opening) {
 		return nil, context.Cause(limit)

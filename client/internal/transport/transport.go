@@ -8,6 +8,7 @@ package transport
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -90,13 +91,16 @@ func (p *Pool) RoundTrip(ctx context.Context, x *Exchange) (err error) {
 // connectFor sets the connection of an exchange, and begins its wait.
 func (p *Pool) connectFor(ctx context.Context, x *Exchange) (err error) {
 	e := Endpoint{Node: x.Node}
-	if x.Conn = p.established(e); x.Conn == nil {
+	x.Conn = p.established(e)
+	if x.Conn == nil {
 		limit := deadline.With(ctx, x.Wait.Until)
 		defer limit.Free()
-		if x.Conn, err = p.Ready(limit, e); err != nil {
+		x.Conn, err = p.Ready(limit, e)
+		if err != nil {
 			x.Wait.Err = limit.Err()
 			return err
 		}
+		x.Wait.Now = time.Now()
 	}
 	x.Wait.begin(ctx, x.Conn.Transfers)
 	return nil

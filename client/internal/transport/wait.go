@@ -14,6 +14,9 @@ import (
 // Wait limits how long an exchange waits for its answer, beside its context. The zero value adds no
 // limit. A Wait needs no timer of its own, because the stream calls Check when Due has passed.
 type Wait struct {
+	// Now is the last reading of the clock. The caller may set it. The exchange reads the clock only if it is zero, or
+	// after it has waited for a connection or a stream.
+	Now    time.Time
 	Policy Policy    // nil: the wait ends at Until
 	Until  time.Time // zero: the exchange may use all the time of its context
 	LateAt time.Time // when Policy.Late is called; zero: never
@@ -41,9 +44,6 @@ type Policy interface {
 	Extend(now time.Time) bool
 }
 
-// Began returns when the request was about to be sent.
-func (w *Wait) Began() time.Time { return w.began }
-
 // InTransit reports whether the exchange is late because data is moving: on its connection, or between the nodes.
 func (w *Wait) InTransit() bool {
 	if w.bulk {
@@ -53,7 +53,10 @@ func (w *Wait) InTransit() bool {
 }
 
 func (w *Wait) begin(ctx context.Context, transfers *liveconn.Transfers) {
-	w.transfers, w.began = transfers, time.Now()
+	if w.Now.IsZero() {
+		w.Now = time.Now()
+	}
+	w.transfers, w.began = transfers, w.Now
 	if transfers != nil {
 		w.pollAt = w.began.Add(deadline.Poll)
 	}
@@ -64,6 +67,7 @@ func (w *Wait) begin(ctx context.Context, transfers *liveconn.Transfers) {
 
 // postpone gives back time that the exchange has spent on preparing its request.
 func (w *Wait) postpone(d time.Duration) {
+	w.Now = time.Now()
 	for _, at := range [...]*time.Time{&w.Until, &w.LateAt} {
 		if !at.IsZero() {
 			*at = at.Add(d)
@@ -96,13 +100,13 @@ func (w *Wait) beforeRoundTrip(end time.Time) time.Time {
 	if end.IsZero() {
 		return end
 	}
-	return end.Add(-min(w.RoundTrip, max(time.Until(end), 0)/8*7))
+	return end.Add(-min(w.RoundTrip, max(end.Sub(w.Now), 0)/8*7))
 }
 
 // nodeWait returns the nanoseconds until nodeDeadline, or 0 if there is none.
 func (w *Wait) nodeWait(ctx context.Context) int64 {
 	if at := w.nodeDeadline(ctx); !at.IsZero() {
-		return int64(max(time.Until(at), 1))
+		return int64(max(at.Sub(w.Now), 1))
 	}
 	return 0
 }
@@ -167,7 +171,7 @@ func (w *Wait) Check(ctx context.Context) error {
 			return err
 		}
 	}
-	if w.Until.IsZero() || now.Before(w.Until) || w.Policy != nil && w.Policy.Extend(now) {
+	if w.Until.IsZero() || now.Before(w.Until) || (w.Policy != nil && w.Policy.Extend(now)) {
 		return nil
 	}
 	return context.DeadlineExceeded

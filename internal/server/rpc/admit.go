@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -262,14 +263,18 @@ func (s *kv) admittedWrite(ctx context.Context, at *place, c *store.Command, dep
 		l.group.Shard = 0
 		l.replicas = at.keyspace.ReplicaSet(at.group.Shard)
 	}
+	gate, arrival := s.gates.Of(l, admission.Limits{Owner: admission.Node, Relayed: true}), deadline.Read(ctx)
 	var ticket admission.Ticket
-	if gate := s.gates.Of(l, admission.Limits{Owner: admission.Node, Relayed: true}); c.Request.Retry {
-		ticket = gate.Resume(ctx, work.Size)
-	} else if ticket, err = gate.Enter(ctx, work.Size); err != nil {
+	if c.Request.Retry {
+		ticket = gate.Resume(work.Size, &arrival)
+	} else {
+		ticket, err = gate.Enter(ctx, work.Size, &arrival)
+	}
+	if err != nil {
 		at.refused = ByLatency
 		return err
 	}
-	defer func() { ticket.Done(work.SizeWith(result), err) }()
+	defer func() { ticket.Done(work.SizeWith(result), err, time.Now()) }()
 	ctx, free := ticket.Watch(ctx)
 	defer free()
 	return s.writeThroughGate(ctx, at, c, deps, result)

@@ -114,13 +114,24 @@ func (c *Context) Err() error {
 		}
 		return err
 	}
-	if err := c.Context.Err(); err != nil {
+	if err := ended(c.Context); err != nil {
 		return err
 	}
 	if at, ok := c.Deadline(); ok && time.Until(at) <= 0 { // reads only the monotonic clock
 		return context.DeadlineExceeded
 	}
 	return nil
+}
+
+// ended returns the error of ctx without reading the clock, so it misses the deadlines that have no timer.
+func ended(ctx context.Context) error {
+	for {
+		c, ok := ctx.(*Context)
+		if !ok || c.Started() {
+			return ctx.Err()
+		}
+		ctx = c.Context
+	}
 }
 
 // Value returns the value of the parent. Once the timer runs, package context finds the timed
