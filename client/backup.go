@@ -240,7 +240,7 @@ func (s *backupSaver) save(ctx context.Context, out io.Writer, names []string) (
 // saveCurrent saves a keyspace, and starts again if a migration replaces its groups. It returns what it has saved.
 func (s *backupSaver) saveCurrent(ctx context.Context, k *logpb.BackupKeyspace) (*logpb.BackupKeyspace, error) {
 	err := s.saveKeyspace(ctx, k)
-	if !errors.Is(err, store.NoSuchKeyspace) || !s.nodes.c.router.WasMigrated(shard.Keyspace{ID: k.Id, Name: k.Name}) {
+	if !errors.Is(err, store.NoSuchKeyspace) || !s.nodes.c.router.WasMigrated(&shard.Keyspace{ID: k.Id, Name: k.Name}) {
 		return k, err
 	}
 	now := new(kvpb.BeginBackupResponse)

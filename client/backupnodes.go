@@ -95,7 +95,7 @@ func (b *backupNodes) run(ctx context.Context, s backupStep) (err error) {
 	if s.once {
 		kind = call.Transfer
 	}
-	k := c.newCall(kind, b.op, s.keyspace, store.GroupID{Keyspace: s.keyspace.ID, Shard: s.shard})
+	k := c.newCall(kind, b.op, &s.keyspace, store.GroupID{Keyspace: s.keyspace.ID, Shard: s.shard})
 	done := b.round(ctx, k, s, false)
 	for end := time.Now().Add(backupPatience); !done && time.Now().Before(end) && c.pause(ctx, backupPause) == nil; {
 		if !c.refresh(ctx, k.Keyspace) {
@@ -108,7 +108,7 @@ func (b *backupNodes) run(ctx context.Context, s backupStep) (err error) {
 
 // round asks each member once, and a named leader next. It reports whether the step is over. k has the result.
 func (b *backupNodes) round(ctx context.Context, k *call.Call, s backupStep, again bool) (done bool) {
-	k.Keyspace = b.c.router.Current(s.keyspace)
+	k.Keyspace = b.c.router.Current(&s.keyspace)
 	if (again || s.once) && b.c.router.WasMigrated(k.Keyspace) {
 		k.Abort(route.Migrated())
 		return true
@@ -162,7 +162,7 @@ func outdatedError(node string, all bool) *store.Error {
 
 // order returns the members of a group in the order in which they are asked. It begins at another one
 // for each group, which spreads the work, and ends with those that have failed or are silent.
-func (b *backupNodes) order(ks shard.Keyspace, group store.GroupID, leaderFirst bool) []string {
+func (b *backupNodes) order(ks *shard.Keyspace, group store.GroupID, leaderFirst bool) []string {
 	members, leader := ks.Members(group.Shard), b.c.router.Leader(group)
 	first := int(group.Shard) % max(1, len(members))
 	members = slices.Concat(members[first:], members[:first])
@@ -183,7 +183,7 @@ func (b *backupNodes) order(ks shard.Keyspace, group store.GroupID, leaderFirst 
 
 // refresh fetches the current members of a keyspace's groups. It returns false if the keyspace was
 // deleted. IDs only grow, so a smaller one comes from a node that lags behind.
-func (c *Client) refresh(ctx context.Context, k shard.Keyspace) (exists bool) {
+func (c *Client) refresh(ctx context.Context, k *shard.Keyspace) (exists bool) {
 	ctx, cancel := context.WithTimeout(ctx, backupConnect)
 	defer cancel()
 	if k.ID == store.CatalogKeyspace {
@@ -191,7 +191,10 @@ func (c *Client) refresh(ctx context.Context, k shard.Keyspace) (exists bool) {
 		return true
 	}
 	now, err := c.lookUp(ctx, k.Name)
-	return !errors.Is(err, store.NoSuchKeyspace) && now.ID <= k.ID
+	if err != nil {
+		return !errors.Is(err, store.NoSuchKeyspace)
+	}
+	return now.ID <= k.ID
 }
 
 // unary sends a request that may be repeated to the members of a group. Once an attempt may have been applied, the

@@ -271,12 +271,12 @@ func (r *backupRestorer) stageAndPublish(ctx context.Context, k *logpb.BackupKey
 }
 
 // createStaging creates an empty keyspace, in place of one that an interrupted restore has left.
-func (r *backupRestorer) createStaging(ctx context.Context, cfg KeyspaceConfig) (shard.Keyspace, error) {
+func (r *backupRestorer) createStaging(ctx context.Context, cfg KeyspaceConfig) (*shard.Keyspace, error) {
 	if err := r.c.DeleteKeyspace(ctx, cfg.Name); err != nil && !errors.Is(err, store.NoSuchKeyspace) {
-		return shard.Keyspace{}, err
+		return nil, err
 	}
 	if _, err := r.c.CreateKeyspace(ctx, cfg); err != nil {
-		return shard.Keyspace{}, err
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, backupPatience)
 	defer cancel()
@@ -284,7 +284,7 @@ func (r *backupRestorer) createStaging(ctx context.Context, cfg KeyspaceConfig) 
 }
 
 // fill sends their saved data to these groups of the staging keyspace.
-func (r *backupRestorer) fill(ctx context.Context, k *logpb.BackupKeyspace, staging shard.Keyspace, shards []uint32) (clamped uint64, err error) {
+func (r *backupRestorer) fill(ctx context.Context, k *logpb.BackupKeyspace, staging *shard.Keyspace, shards []uint32) (clamped uint64, err error) {
 	sections, err := archive.NewReader()
 	if err != nil {
 		return 0, err
@@ -318,7 +318,7 @@ func (r *backupRestorer) fill(ctx context.Context, k *logpb.BackupKeyspace, stag
 
 // regroup distributes the rows of a keyspace over the groups of the staging keyspace. The caller must
 // close the result.
-func (r *backupRestorer) regroup(ctx context.Context, sections *archive.Reader, k *logpb.BackupKeyspace, staging shard.Keyspace) (*backup.Regrouper, error) {
+func (r *backupRestorer) regroup(ctx context.Context, sections *archive.Reader, k *logpb.BackupKeyspace, staging *shard.Keyspace) (*backup.Regrouper, error) {
 	var saved uint64
 	for _, g := range k.Saved {
 		saved = max(saved, g.Revision)
@@ -327,7 +327,7 @@ func (r *backupRestorer) regroup(ctx context.Context, sections *archive.Reader, 
 	if mutant.RestoreLowersFences {
 		next = saved
 	}
-	regrouped, err := backup.NewRegrouper(staging, next)
+	regrouped, err := backup.NewRegrouper(*staging, next)
 	if err != nil {
 		return nil, regroupError(err)
 	}
@@ -368,11 +368,11 @@ func (f writerFunc) Write(b []byte) (int, error) {
 }
 
 // fillGroup sends the stream that write produces to a member of the group.
-func (r *backupRestorer) fillGroup(ctx context.Context, staging shard.Keyspace, shard uint32, write func(io.Writer) error) (resp *kvpb.RestoreGroupResponse, err error) {
+func (r *backupRestorer) fillGroup(ctx context.Context, staging *shard.Keyspace, shard uint32, write func(io.Writer) error) (resp *kvpb.RestoreGroupResponse, err error) {
 	first := &kvpb.RestoreGroupRequest{
 		Cluster: r.c.router.Cluster(), KeyspaceId: staging.ID, Shard: shard, Absent: r.absent, Generation: r.generation,
 	}
-	step := backupStep{keyspace: staging, shard: shard, leader: true, replicates: true}
+	step := backupStep{keyspace: *staging, shard: shard, leader: true, replicates: true}
 	if staging.Mode == store.AP { // a cp group is replaced, so it may be sent again
 		step.once = true
 	}
@@ -472,7 +472,7 @@ func (r *backupRestorer) recoverGroups(ctx context.Context, name string, shards 
 	}
 	for _, s := range shards {
 		publish := &kvpb.PublishGroupRequest{Cluster: r.c.router.Cluster(), KeyspaceId: k.ID, Shard: s, Generation: r.generation}
-		if err := r.nodes.unary(ctx, k, s, kvpb.Backup_PublishGroup_FullMethodName, publish, new(kvpb.PublishGroupResponse)); err != nil {
+		if err := r.nodes.unary(ctx, *k, s, kvpb.Backup_PublishGroup_FullMethodName, publish, new(kvpb.PublishGroupResponse)); err != nil {
 			return inGroupError(err, k.Name, s, "recovered")
 		}
 	}
@@ -480,7 +480,7 @@ func (r *backupRestorer) recoverGroups(ctx context.Context, name string, shards 
 }
 
 // savedKeyspace verifies the backup, and returns its keyspace with the name and the kind of k.
-func (r *backupRestorer) savedKeyspace(k shard.Keyspace) (*logpb.BackupKeyspace, error) {
+func (r *backupRestorer) savedKeyspace(k *shard.Keyspace) (*logpb.BackupKeyspace, error) {
 	m, err := r.verify()
 	if err != nil {
 		return nil, err

@@ -114,7 +114,7 @@ func (k *Keyspace) Batch(ctx context.Context, commands []store.Command, opts ...
 	err = k.spread(ctx, len(commands), o.session, func(i int) string { return commands[i].Key }, func(i int) {
 		done[i].Err = k.branch(o.session, seen, func(in Option) error {
 			r, err := k.Write(ctx, commands[i], append(slices.Clone(opts), in)...)
-			done[i].Result = resultOf(r)
+			done[i].Result = resultOf(&r)
 			return err
 		})
 	})
@@ -149,7 +149,7 @@ func (k *Keyspace) spread(ctx context.Context, n int, s *Session, key func(i int
 	return nil
 }
 
-func byGroup(ks shard.Keyspace, n int, key func(i int) string) map[store.GroupID][]int {
+func byGroup(ks *shard.Keyspace, n int, key func(i int) string) map[store.GroupID][]int {
 	groups := make(map[store.GroupID][]int)
 	for i := range n {
 		group := ks.Group(key(i))

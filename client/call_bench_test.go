@@ -19,7 +19,7 @@ func BenchmarkCall(b *testing.B) {
 	}
 	c.discovery.Stop()
 	c.caller.Transport = answersAtOnce{}
-	ks := shard.Keyspace{ID: 7, Name: "ks", Mode: store.CP, Groups: 1, Placement: [][]string{{"n1", "n2", "n3"}}}
+	ks := &shard.Keyspace{ID: 7, Name: "ks", Mode: store.CP, Groups: 1, Placement: [][]string{{"n1", "n2", "n3"}}}
 	one := func() {
 		ctx, cancel := context.WithTimeout(b.Context(), 2*time.Second)
 		defer cancel()

@@ -21,7 +21,7 @@ func (c Config) forCalls(owner admission.Owner, defaultBulkhead bool) call.Setti
 }
 
 // newCall returns a call on a group. The caller sets its request.
-func (c *Client) newCall(kind call.Kind, name string, ks shard.Keyspace, group store.GroupID) *call.Call {
+func (c *Client) newCall(kind call.Kind, name string, ks *shard.Keyspace, group store.GroupID) *call.Call {
 	return &call.Call{Operation: call.Operation{Caller: &c.caller, Kind: kind, Name: name, Keyspace: ks, Group: group}}
 }
 
@@ -31,5 +31,5 @@ type callClient struct{ c *Client }
 func (a callClient) Closed() bool                                     { return a.c.pool.Closed() }
 func (a callClient) Pause(ctx context.Context, d time.Duration) error { return a.c.pause(ctx, d) }
 func (a callClient) Contact(ctx context.Context) error                { return a.c.contact(ctx, "") }
-func (a callClient) MayBePaused(ks shard.Keyspace) bool               { return a.c.mayBePaused(ks) }
+func (a callClient) MayBePaused(ks *shard.Keyspace) bool              { return a.c.mayBePaused(ks) }
 func (a callClient) ForCaller(ctx context.Context, err error) error   { return a.c.forCaller(ctx, err) }

@@ -86,7 +86,7 @@ func (c *Client) CreateKeyspace(ctx context.Context, cfg KeyspaceConfig) (*Keysp
 	if err != nil {
 		return nil, err
 	}
-	c.learnChange(ctx, node, func(t shard.Topology) bool { return listed(t, made.GetKeyspace().GetId()) })
+	c.learnChange(ctx, node, func(t *shard.Topology) bool { return listed(t, made.GetKeyspace().GetId()) })
 	k := c.Keyspace(cfg.Name)
 	if err := k.serves(ctx, made.GetKeyspace().GetGroups()); err != nil {
 		return nil, &store.Error{
@@ -137,7 +137,7 @@ func (c *Client) AlterKeyspace(ctx context.Context, name string, replicas uint32
 	if err != nil {
 		return err
 	}
-	c.learnChange(ctx, node, func(t shard.Topology) bool {
+	c.learnChange(ctx, node, func(t *shard.Topology) bool {
 		k, _ := t.Keyspace(name)
 		return len(k.Members(0)) == int(replicas)
 	})
@@ -174,7 +174,7 @@ func (c *Client) alterSetting(ctx context.Context, f clusterversion.Feature, r *
 	}
 	node, err := c.changeCatalog(ctx, "alter", name, kvpb.Admin_AlterKeyspace_FullMethodName, r, new(kvpb.AlterKeyspaceResponse))
 	if err == nil {
-		c.learnChange(ctx, node, func(t shard.Topology) bool {
+		c.learnChange(ctx, node, func(t *shard.Topology) bool {
 			k, _ := t.Keyspace(name)
 			return changed(k)
 		})
@@ -207,7 +207,7 @@ func (c *Client) DeleteKeyspace(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	c.learnChange(ctx, node, func(t shard.Topology) bool { return !listed(t, k.ID) })
+	c.learnChange(ctx, node, func(t *shard.Topology) bool { return !listed(t, k.ID) })
 	return nil
 }
 
@@ -219,7 +219,7 @@ func (c *Client) changeCatalog(ctx context.Context, op, keyspace, method string,
 		return "", c.Keyspace(keyspace).explain(err)
 	}
 	catalog, _ := c.router.Topology().KeyspaceByID(store.CatalogKeyspace)
-	k := c.newCall(call.CatalogChange, op, catalog, store.CatalogGroup)
+	k := c.newCall(call.CatalogChange, op, &catalog, store.CatalogGroup)
 	if c.cfg.At != "" {
 		k.Pick = func([]string) []string { return []string{c.cfg.At} }
 	}
@@ -262,7 +262,7 @@ func leadsCatalog(ctx context.Context, cc *transport.Conn, node string) (transpo
 
 // learnChange fetches the topology from the node that has made a change until done returns true for
 // it, so that later calls of this client see the change. It gives up if the node does not answer.
-func (c *Client) learnChange(ctx context.Context, node string, done func(shard.Topology) bool) {
+func (c *Client) learnChange(ctx context.Context, node string, done func(*shard.Topology) bool) {
 	ctx, cancel := health.WithAttemptDeadline(ctx)
 	defer cancel()
 	for {
@@ -273,7 +273,7 @@ func (c *Client) learnChange(ctx context.Context, node string, done func(shard.T
 	}
 }
 
-func listed(t shard.Topology, id uint64) bool {
+func listed(t *shard.Topology, id uint64) bool {
 	_, ok := t.KeyspaceByID(id)
 	return ok
 }

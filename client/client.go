@@ -224,7 +224,8 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		connections.Cluster = c.router.Incarnation
 	}
 	if cfg.Dial == nil {
-		d := &reach.Dialer{Life: c.tasks.Context(), Seeds: cfg.Seeds, Topology: c.router.Topology, TLS: secure, Token: cfg.Token}
+		topology := func() shard.Topology { return *c.router.Topology() }
+		d := &reach.Dialer{Life: c.tasks.Context(), Seeds: cfg.Seeds, Topology: topology, TLS: secure, Token: cfg.Token}
 		d.Changed = func(on bool) {
 			c.caller.Rerouted()
 			notify(cfg.Observe.Forwarding, on)
@@ -331,7 +332,7 @@ func (c *Client) Topology(ctx context.Context) (shard.Topology, error) {
 	if err := c.contact(ctx, ""); err != nil {
 		return shard.Topology{}, err
 	}
-	return cloneTopology(c.router.Topology()), nil
+	return cloneTopology(*c.router.Topology()), nil
 }
 
 // cloneTopology returns a copy that shares no memory with t.
@@ -349,24 +350,24 @@ func cloneTopology(t shard.Topology) shard.Topology {
 
 // resolve returns the keyspace with the name. If it is unknown here, a node is asked: it may have
 // been created since the topology was fetched.
-func (c *Client) resolve(ctx context.Context, name string) (shard.Keyspace, error) {
+func (c *Client) resolve(ctx context.Context, name string) (*shard.Keyspace, error) {
 	if c.replaced.Load() != nil {
-		return shard.Keyspace{}, c.endedError()
+		return nil, c.endedError()
 	}
-	if k, ok := c.router.Topology().Keyspace(name); ok {
+	if k := c.router.Keyspace(name); k != nil {
 		return k, nil
 	}
 	return c.lookUp(ctx, name)
 }
 
-func (c *Client) lookUp(ctx context.Context, name string) (shard.Keyspace, error) {
+func (c *Client) lookUp(ctx context.Context, name string) (*shard.Keyspace, error) {
 	if err := c.contact(ctx, name); err != nil {
-		return shard.Keyspace{}, err
+		return nil, err
 	}
-	if k, ok := c.router.Topology().Keyspace(name); ok {
+	if k := c.router.Keyspace(name); k != nil {
 		return k, nil
 	}
-	return shard.Keyspace{}, &store.Error{Code: store.Unavailable, Keyspace: name, Msg: "the keyspace was just listed, and is missing from a later topology"}
+	return nil, &store.Error{Code: store.Unavailable, Keyspace: name, Msg: "the keyspace was just listed, and is missing from a later topology"}
 }
 
 // contact fetches the topology for a call that cannot go on without it. While no node answers,

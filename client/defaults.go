@@ -35,14 +35,17 @@ func (k *Keyspace) With(opts ...Option) *Keyspace {
 		d = *k.defaults
 	}
 	noSession := new(Session)
-	o, err := applyOptions(options{session: noSession, timeout: d.timeout, write: writeOptions{w: d.w}}, opts)
+	o := options{session: noSession, timeout: d.timeout, write: writeOptions{w: d.w}}
+	err := o.apply(opts)
 	if o.session != noSession {
 		d.session = o.session
 	}
 	if o.hasLevel {
-		d.level, d.bound, d.prefer = o.level, o.bound, o.prefer
+		d.level, d.bound = o.level, o.bound
+		d.prefer = o.prefer
 	}
-	d.timeout, d.w, o.write.w = o.timeout, o.write.w, store.WDefault
+	d.timeout, d.w = o.timeout, o.write.w
+	o.write.w = store.WDefault // it is the only option of a write that may be a default
 	switch {
 	case err != nil:
 	case o.write.set() || o.forWatch() || o.anywhere || o.shard != nil:
@@ -62,16 +65,16 @@ func (k *Keyspace) forInternalUse() *Keyspace {
 	return &Keyspace{c: k.c, name: k.name, id: k.id, internal: true}
 }
 
-// options evaluates the options of a call, with the default session and timeout of the handle.
-func (k *Keyspace) options(ctx context.Context, opts []Option) (options, error) {
-	o := options{session: k.c.sessionIn(ctx)}
+// setOptions evaluates the options of a call, with the default session and timeout of the handle. o must be empty.
+func (k *Keyspace) setOptions(ctx context.Context, o *options, opts []Option) error {
+	o.session = k.c.sessionIn(ctx)
 	if d := k.defaults; d != nil {
 		if d.err != nil {
-			return o, k.explain(d.err)
+			return k.explain(d.err)
 		}
 		o.session, o.timeout = cmp.Or(d.session, o.session), d.timeout
 	}
-	return applyOptions(o, opts)
+	return o.apply(opts)
 }
 
 // setLevel gives a query the level of the options. If neither has one, it uses the default of the handle.

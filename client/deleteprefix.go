@@ -99,7 +99,7 @@ func (d *prefixDelete) run(ctx context.Context, o options) error {
 }
 
 // inGroups deletes the keys in the groups of ks, and records an error in d.err.
-func (d *prefixDelete) inGroups(ctx context.Context, ks shard.Keyspace, s *Session) {
+func (d *prefixDelete) inGroups(ctx context.Context, ks *shard.Keyspace, s *Session) {
 	list, err := shards(ks, d.command.Prefix, nil)
 	d.fail(err)
 	seen := s.branch()
@@ -118,7 +118,7 @@ func (d *prefixDelete) inGroups(ctx context.Context, ks shard.Keyspace, s *Sessi
 }
 
 // inGroup deletes the keys of one group. A fence in another group is an error only if this one has keys.
-func (d *prefixDelete) inGroup(ctx context.Context, ks shard.Keyspace, shard uint32, opts []Option) error {
+func (d *prefixDelete) inGroup(ctx context.Context, ks *shard.Keyspace, shard uint32, opts []Option) error {
 	if ks.Mode == store.AP || d.fence != nil && ks.Shard(d.fence.Key) != shard {
 		return d.keyByKey(ctx, shard, opts)
 	}

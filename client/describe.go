@@ -31,7 +31,7 @@ func (k *Keyspace) describeRead(err *error, q *store.Query) {
 	if *err == nil {
 		return
 	}
-	call := store.Call{Name: opOf(*q), Key: q.Key}
+	call := store.Call{Name: opOf(q), Key: q.Key}
 	if q.Scan() {
 		call.Key = keyOrPrefix("", q.Prefix)
 	}

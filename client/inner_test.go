@@ -50,15 +50,15 @@ func TestSessionBecomesWhatTheNodeMadeOfIt(t *testing.T) {
 // their names, or it would grow with every restart of a node.
 func TestSessionForgetsClosedActorsThatAnAnswerCovers(t *testing.T) {
 	group := store.GroupID{Keyspace: 7}
-	topology := shard.Topology{Cluster: "00112233445566778899aabbccddeeff", Epoch: 1}
+	topology := &shard.Topology{Cluster: "00112233445566778899aabbccddeeff", Epoch: 1}
 	vector := func(components ...token.Component) store.Entry { return token.EncodeEntry(components) }
 	closed := vector(token.Component{ID: 9, N: 1}, token.Component{ID: token.ClosedSum, N: 8}, token.Component{ID: token.ClosedID, N: 2})
 	for _, covered := range []bool{true, false} {
 		s := &Session{}
-		if err := s.read(topology, answer{group: group, entry: vector(token.Component{ID: 1, N: 5}, token.Component{ID: 2, N: 3})}); err != nil {
+		if err := s.read(topology, &answer{group: group, entry: vector(token.Component{ID: 1, N: 5}, token.Component{ID: 2, N: 3})}); err != nil {
 			t.Fatal(err)
 		}
-		came := answer{group: group, entry: closed}
+		came := &answer{group: group, entry: closed}
 		if covered {
 			came.token, _ = s.encode()
 		}

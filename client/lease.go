@@ -243,7 +243,7 @@ func (k *Keyspace) leaseShards(ctx context.Context, opts []Option) (keyspaceID u
 	timed := k.c.timeout.limit(ctx, o.timeout)
 	defer timed.End()
 	ctx = timed
-	err = k.routed(ctx, func(ks shard.Keyspace) (err error) {
+	err = k.routed(ctx, func(ks *shard.Keyspace) (err error) {
 		keyspaceID = ks.ID
 		list, err = shards(ks, "", o.shard)
 		return err
@@ -259,14 +259,14 @@ func (k *Keyspace) leaseShards(ctx context.Context, opts []Option) (keyspaceID u
 // It is Unsupported at cluster version 1.
 func (k *Keyspace) SetTTL(ctx context.Context, key string, ttl time.Duration, opts ...Option) (Result, error) {
 	r, err := k.Write(ctx, store.Command{Op: store.SetTTL, Key: key, TTL: ttl}, opts...)
-	return resultOf(r), err
+	return resultOf(&r), err
 }
 
 // RemoveTTL removes the TTL or the lease of a key, so that the key stays. If the key has neither or is
 // absent, nothing changes, and Result.Replaced is 0. Otherwise it is a write like SetTTL. cp only.
 func (k *Keyspace) RemoveTTL(ctx context.Context, key string, opts ...Option) (Result, error) {
 	r, err := k.Write(ctx, store.Command{Op: store.RemoveTTL, Key: key}, opts...)
-	return resultOf(r), err
+	return resultOf(&r), err
 }
 
 // SetTTLStep is SetTTL as a step of a transaction. A put or an increment takes its TTL in store.Step.

@@ -21,14 +21,15 @@ import (
 
 // routed calls do with the keyspace that currently has the name. If do fails because another keyspace has the name
 // now, it calls do again.
-func (k *Keyspace) routed(ctx context.Context, do func(shard.Keyspace) error) error {
+func (k *Keyspace) routed(ctx context.Context, do func(*shard.Keyspace) error) error {
 	for {
 		ks, err := k.resolve(ctx)
 		if err == nil && k.replacedBy(ks) {
 			return k.explain(leaseOfDeleted())
 		}
 		if err == nil {
-			if err = do(ks); err == nil {
+			err = do(ks)
+			if err == nil {
 				return nil
 			}
 			err = k.findSuccessor(ctx, ks, err)
@@ -40,7 +41,7 @@ func (k *Keyspace) routed(ctx context.Context, do func(shard.Keyspace) error) er
 }
 
 // resolve returns the keyspace that has the name. It fails if ctx carries an ID from before a migration.
-func (k *Keyspace) resolve(ctx context.Context) (shard.Keyspace, error) {
+func (k *Keyspace) resolve(ctx context.Context) (*shard.Keyspace, error) {
 	id := protocol.KeyspaceIDOf(ctx, k.name)
 	ks, err := k.awaitID(ctx, id, k.c.cfg.At)
 	if err == nil && id != 0 && ks.MigratedFrom(id) {
@@ -51,7 +52,7 @@ func (k *Keyspace) resolve(ctx context.Context) (shard.Keyspace, error) {
 
 // awaitID returns the keyspace once the client knows it under at least that ID. If the nearest node lags behind, it
 // asks the informed one, which may be "".
-func (k *Keyspace) awaitID(ctx context.Context, id uint64, informed string) (shard.Keyspace, error) {
+func (k *Keyspace) awaitID(ctx context.Context, id uint64, informed string) (*shard.Keyspace, error) {
 	ks, err := k.c.resolve(ctx, k.name)
 	for wait := time.Duration(0); err == nil && ks.ID < id; wait = backoff(wait) {
 		if wait > 0 && informed != "" {
@@ -59,7 +60,8 @@ func (k *Keyspace) awaitID(ctx context.Context, id uint64, informed string) (sha
 			_, _ = k.c.discovery.Ask(limit, transport.Endpoint{Node: informed}, k.name) // lookUp asks the others
 			cancel()
 		}
-		if err = k.c.pause(ctx, wait); err == nil {
+		err = k.c.pause(ctx, wait)
+		if err == nil {
 			ks, err = k.c.lookUp(ctx, k.name)
 		}
 	}
@@ -68,7 +70,7 @@ func (k *Keyspace) awaitID(ctx context.Context, id uint64, informed string) (sha
 
 // findSuccessor returns nil if a call may have failed because ks is out of date, and the client now knows the
 // keyspace that has replaced it. Otherwise it returns the error of the call.
-func (k *Keyspace) findSuccessor(ctx context.Context, ks shard.Keyspace, err error) error {
+func (k *Keyspace) findSuccessor(ctx context.Context, ks *shard.Keyspace, err error) error {
 	e := store.AsError(err)
 	rejectedHere := e.Node == "" && (e.Code == store.Invalid || e.Code == store.Unsupported || e.Code == store.Conflict)
 	switch {
@@ -99,25 +101,29 @@ func isOldGroup(err error) bool {
 }
 
 // misfitsMigrated reports whether a keyspace that was migrated has rejected the position of a call.
-func misfitsMigrated(ks shard.Keyspace, err error) bool {
+func misfitsMigrated(ks *shard.Keyspace, err error) bool {
 	return ks.OriginID != 0 && (errors.Is(err, store.Invalid) || errors.Is(err, store.Unsupported))
 }
 
 // inherit makes a session from before a migration depend on the copied keys of a call's group, so that it learns of their loss.
-func (k *Keyspace) inherit(s *Session, a access) {
-	ks, _ := k.c.router.Topology().Keyspace(k.name)
-	if a.group == (store.GroupID{}) {
-		a.group = ks.Group(a.keys[0].From)
+func (k *Keyspace) inherit(s *Session, a *access) {
+	ks := k.c.router.Keyspace(k.name)
+	if ks == nil || len(ks.Copied) == 0 {
+		return
 	}
-	if a.group.Keyspace == ks.ID && a.group.Shard < uint32(len(ks.Copied)) {
+	group := a.group
+	if group == (store.GroupID{}) {
+		group = ks.Group(a.keys[0].From)
+	}
+	if group.Keyspace == ks.ID && group.Shard < uint32(len(ks.Copied)) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.tok.Inherit(a.group, ks.FormerIDs, ks.Copied[a.group.Shard], !a.write)
+		s.tok.Inherit(group, ks.FormerIDs, ks.Copied[group.Shard], !a.write)
 	}
 }
 
 // predatesMigration reports whether a token has entries of the keyspace's earlier groups, and has read nothing of group n.
-func (c *Client) predatesMigration(token string, ks shard.Keyspace, n uint32) bool {
+func (c *Client) predatesMigration(token string, ks *shard.Keyspace, n uint32) bool {
 	s, err := c.ResumeSession(token)
 	if err != nil || s.tok.For(store.GroupID{Keyspace: ks.ID, Shard: n}, store.Monotonic) != nil {
 		return false
@@ -130,8 +136,8 @@ func (c *Client) predatesMigration(token string, ks shard.Keyspace, n uint32) bo
 const backlogTime = 3 * time.Second
 
 // mayBePaused reports whether the client knows that a migration of the keyspace is running, or has just finished.
-func (c *Client) mayBePaused(ks shard.Keyspace) bool {
+func (c *Client) mayBePaused(ks *shard.Keyspace) bool {
 	_, staged := c.router.Topology().Keyspace(backup.MigrationName(ks.Name))
 	switched := c.switchedAt.Load()
-	return staged || c.router.WasMigrated(ks) || ks.OriginID != 0 && switched != nil && time.Since(*switched) < backlogTime
+	return staged || c.router.WasMigrated(ks) || (ks.OriginID != 0 && switched != nil && time.Since(*switched) < backlogTime)
 }

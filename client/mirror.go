@@ -103,18 +103,18 @@ func (k *Keyspace) Mirror(ctx context.Context, cfg MirrorConfig) (*Mirror, error
 func (m *Mirror) loadAll(ctx context.Context, session *Session) error {
 	timed := m.k.c.timeout.limit(ctx, 0)
 	defer timed.End()
-	return m.k.routed(timed, func(ks shard.Keyspace) error {
+	return m.k.routed(timed, func(ks *shard.Keyspace) error {
 		if m.ks.ID != 0 && ks.Origin() != m.ks.Origin() {
 			return m.replaced()
 		}
 		ctx, list := protocol.WithKeyspaceID(ctx, ks.Name, ks.ID), ks.Shards(m.cfg.Prefix)
-		fresh := &Mirror{k: m.k, cfg: m.cfg, ks: ks, groups: make(map[uint32]*mirrorGroup)}
+		fresh := &Mirror{k: m.k, cfg: m.cfg, ks: *ks, groups: make(map[uint32]*mirrorGroup)}
 		for _, n := range list {
 			fresh.groups[n] = &mirrorGroup{}
 		}
 		err := parallel(len(list), func(i int) error {
 			a := access{group: fresh.groupID(list[i]), keys: []needs.Span{needs.SpanOf(store.Query{Prefix: m.cfg.Prefix, Limit: 1})}}
-			_, err := m.k.withSession(timed, session, a, func(s *Session, wait time.Duration) error {
+			_, err := m.k.withSession(timed, session, &a, func(s *Session, wait time.Duration) error {
 				return fresh.load(protocol.WithSessionWait(ctx, wait), list[i], s.branchFor(a.group))
 			})
 			return err
@@ -124,7 +124,8 @@ func (m *Mirror) loadAll(ctx context.Context, session *Session) error {
 		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.ks, m.groups, m.bytes = ks, fresh.groups, fresh.bytes
+		m.ks = *ks
+		m.groups, m.bytes = fresh.groups, fresh.bytes
 		m.changed.All()
 		m.moved.All()
 		return nil

@@ -217,7 +217,7 @@ func (m *Mirror) Await(ctx context.Context, r Result) error {
 		return asCall(invalid("the result does not come from a write to the mirror's keyspace", "the Result of Put, Delete or Update"), "mirror")
 	}
 	written := &Session{}
-	if err := written.read(m.k.c.router.Topology(), answer{group: group, entry: r.entry}); err != nil {
+	if err := written.read(m.k.c.router.Topology(), &answer{group: group, entry: r.entry}); err != nil {
 		return err
 	}
 	want := mark{time: time.Now(), revision: r.Revision, token: written.Token()}
@@ -246,7 +246,7 @@ func (m *Mirror) isOwn(ctx context.Context, id uint64) (bool, error) {
 		if err != nil || now.Origin() != ks.Origin() {
 			return false, err
 		}
-		ks = now
+		ks = *now
 	}
 	return id == ks.ID || ks.MigratedFrom(id) && !listed(m.k.c.router.Topology(), id), nil
 }

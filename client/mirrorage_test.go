@@ -14,7 +14,7 @@ func TestMarkCountsOnlyOnceTheWatchHasAllItsWrites(t *testing.T) {
 	state := func(a, b uint64) mark {
 		s := &Session{}
 		entry := token.EncodeEntry([]token.Component{{ID: 1, N: a}, {ID: 2, N: b}})
-		if err := s.read(shard.Topology{Cluster: "00112233445566778899aabbccddeeff", Epoch: 1}, answer{group: group, entry: entry}); err != nil {
+		if err := s.read(&shard.Topology{Cluster: "00112233445566778899aabbccddeeff", Epoch: 1}, &answer{group: group, entry: entry}); err != nil {
 			t.Fatal(err)
 		}
 		return mark{revision: a, token: s.Token()}

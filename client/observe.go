@@ -189,7 +189,7 @@ func (k *Keyspace) begin(ctx context.Context, op string) (context.Context, trace
 }
 
 // opOf returns the name of a read.
-func opOf(q store.Query) string {
+func opOf(q *store.Query) string {
 	if q.Scan() {
 		return "scan"
 	}

@@ -52,13 +52,18 @@ func WithTimeout(d time.Duration) Option { return func(o *options) { o.timeout =
 
 // At sets the consistency level of a read. The default is Strong on cp and Causal on ap.
 func At(level store.Level) Option {
-	return func(o *options) { o.level, o.bound, o.hasLevel = level, 0, true }
+	return func(o *options) { o.setLevel(level, 0) }
+}
+
+func (o *options) setLevel(level store.Level, bound time.Duration) {
+	o.level, o.bound = level, bound
+	o.hasLevel = true
 }
 
 // Bounded makes a read show every write that was acknowledged more than d before it began. It
 // replaces At.
 func Bounded(d time.Duration) Option {
-	return func(o *options) { o.level, o.bound, o.hasLevel = store.Bounded, d, true }
+	return func(o *options) { o.setLevel(store.Bounded, d) }
 }
 
 // WithW sets how many replicas must hold a write before it is acknowledged. ap only.
@@ -98,14 +103,14 @@ func IfUnchanged(item Item) Option {
 	return func(o *options) {
 		condition(o)
 		read := item.Proof.Group.Keyspace
-		o.write.clash = o.write.clash || o.write.read != 0 && o.write.read != read
+		o.write.clash = o.write.clash || (o.write.read != 0 && o.write.read != read)
 		o.write.read = read
 	}
 }
 
 // require sets the condition of the write.
 func (o *writeOptions) require(kind store.ConditionKind, revision uint64) {
-	o.clash = o.clash || o.If.Kind != store.Always && (o.If.Kind != kind || o.If.Revision != revision)
+	o.clash = o.clash || (o.If.Kind != store.Always && (o.If.Kind != kind || o.If.Revision != revision))
 	o.If = store.Condition{Kind: kind, Revision: revision}
 }
 
@@ -131,7 +136,7 @@ func WithLease(l *Lease) Option { return func(o *options) { o.write.lease, o.wri
 // second. A fenced Txn cannot write in its Else. cp only.
 func Fenced(f Fence) Option {
 	return func(o *options) {
-		o.write.clash = o.write.clash || o.write.fence != nil && *o.write.fence != f
+		o.write.clash = o.write.clash || (o.write.fence != nil && *o.write.fence != f)
 		o.write.fence = &f
 	}
 }
@@ -162,33 +167,33 @@ func FromAnywhere() Option { return func(o *options) { o.anywhere = true } }
 // inGroupOf selects the group of a key for a command without one.
 func inGroupOf(key string) Option { return func(o *options) { o.write.place = key } }
 
-// applyOptions returns o with the options applied, and checks what no call allows.
-func applyOptions(o options, opts []Option) (options, error) {
+// apply applies the options, and checks what no call allows.
+func (o *options) apply(opts []Option) error {
 	for _, opt := range opts {
-		opt(&o)
+		opt(o)
 	}
 	switch {
 	case o.session == nil:
-		return o, invalid("the session is nil", "client.NewSession")
+		return invalid("the session is nil", "client.NewSession")
 	case o.timeout < 0:
-		return o, invalid("the timeout is negative: "+o.timeout.String(), "")
+		return invalid("the timeout is negative: "+o.timeout.String(), "")
 	case o.onKeys != nil:
-		return o, invalid("OnProgress is for Count and DeletePrefix", "Progress, for a Watch")
+		return invalid("OnProgress is for Count and DeletePrefix", "Progress, for a Watch")
 	}
-	return o, nil
+	return nil
 }
 
 // readOptions evaluates the options of all reads but Get, which also takes Prefer.
-func (k *Keyspace) readOptions(ctx context.Context, opts []Option) (options, error) {
-	o, err := k.getOptions(ctx, opts)
+func (k *Keyspace) readOptions(ctx context.Context, opts []Option) (o options, err error) {
+	err = k.setGetOptions(ctx, &o, opts)
 	if err == nil && o.prefer != nil {
 		err = invalid("a list of steps is for a Get", "client.At")
 	}
 	return o, err
 }
 
-func (k *Keyspace) getOptions(ctx context.Context, opts []Option) (options, error) {
-	o, err := k.options(ctx, opts)
+func (k *Keyspace) setGetOptions(ctx context.Context, o *options, opts []Option) error {
+	err := k.setOptions(ctx, o, opts)
 	switch {
 	case err != nil:
 	case o.write.set():
@@ -196,11 +201,16 @@ func (k *Keyspace) getOptions(ctx context.Context, opts []Option) (options, erro
 	case o.forWatch() || o.anywhere:
 		err = invalid("a read takes no option of a watch or a restore", "")
 	}
+	return err
+}
+
+func (k *Keyspace) writeOptions(ctx context.Context, opts []Option) (o options, err error) {
+	err = k.setWriteOptions(ctx, &o, opts)
 	return o, err
 }
 
-func (k *Keyspace) writeOptions(ctx context.Context, opts []Option) (options, error) {
-	o, err := k.options(ctx, opts)
+func (k *Keyspace) setWriteOptions(ctx context.Context, o *options, opts []Option) error {
+	err := k.setOptions(ctx, o, opts)
 	switch {
 	case err != nil:
 	case o.level != store.LevelDefault:
@@ -212,7 +222,7 @@ func (k *Keyspace) writeOptions(ctx context.Context, opts []Option) (options, er
 	case o.write.leased:
 		err = k.c.checkLease(o.write.lease)
 	}
-	return o, err
+	return err
 }
 
 // checkLease returns an error for a lease that no key of this cluster can be attached to.
@@ -226,8 +236,8 @@ func (c *Client) checkLease(l *Lease) error {
 	return nil
 }
 
-func (k *Keyspace) watchOptions(ctx context.Context, opts []Option) (options, error) {
-	o, err := k.options(ctx, opts)
+func (k *Keyspace) watchOptions(ctx context.Context, opts []Option) (o options, err error) {
+	err = k.setOptions(ctx, &o, opts)
 	if err == nil && (o.forRead() || o.write.set() || o.anywhere) {
 		err = invalid("a watch has no level, and takes no option of a write or a restore", "")
 	}
@@ -236,7 +246,8 @@ func (k *Keyspace) watchOptions(ctx context.Context, opts []Option) (options, er
 
 func (c *Client) snapshotOptions(opts []Option) (options, error) {
 	own := c.session.Load()
-	o, err := applyOptions(options{session: own}, opts)
+	o := options{session: own}
+	err := o.apply(opts)
 	if err == nil && (o.session != own || o.shard != nil || o.forRead() || o.forWatch() || o.write.set()) {
 		err = invalid("a snapshot has a timeout, and takes no option of a read, a watch or a write", "")
 	}
@@ -276,7 +287,7 @@ func (o *writeOptions) addLife(c *store.Command) error {
 	if o.ttl == nil && o.lease == nil {
 		return nil
 	}
-	if c.Op != store.Put && c.Op != store.Increment || c.TTL != 0 || c.Lease != 0 {
+	if (c.Op != store.Put && c.Op != store.Increment) || c.TTL != 0 || c.Lease != 0 {
 		return invalid(fmt.Sprintf("a TTL or a lease was given for a %v, which does not support it", c.Op), "a put with one TTL or one lease, or an increment with one TTL")
 	}
 	if o.lease != nil {

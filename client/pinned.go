@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"time"
 
 	"github.com/dialkv/dialkv/client/internal/call"
 	"github.com/dialkv/dialkv/client/internal/transport"
@@ -25,7 +24,7 @@ func (p pinned) close() {}
 func (p pinned) newCall(kind call.Kind, name, keyspace, key string) *call.Call {
 	ks, _ := p.c.router.Topology().Keyspace(keyspace)
 	ks.Name = keyspace
-	return p.c.newCall(kind, name, ks, store.GroupID{Shard: ks.Shard(key)})
+	return p.c.newCall(kind, name, &ks, store.GroupID{Shard: ks.Shard(key)})
 }
 
 func (p pinned) read(ctx context.Context, g *groupRead, s *Session) (err error) {
@@ -39,10 +38,12 @@ func (p pinned) read(ctx context.Context, g *groupRead, s *Session) (err error) 
 	if err != nil {
 		return p.c.forCaller(ctx, err)
 	}
-	q, r, response := &g.query, protocol.ToQuery(g.query), new(kvpb.ReadResponse)
-	r.Keyspace, r.KeyspaceId, r.Shard = g.keyspace.Name, g.group.Keyspace, g.group.Shard
+	q := &g.query
+	r, response := protocol.ToQuery(*q), new(kvpb.ReadResponse)
+	r.Keyspace = g.keyspace.Name
+	r.KeyspaceId, r.Shard = g.group.Keyspace, g.group.Shard
 	r.Token, r.SessionWaitNs = tok, int64(g.wait)
-	k := p.newCall(call.EntryRead, opOf(*q), g.keyspace.Name, q.Key)
+	k := p.newCall(call.EntryRead, opOf(q), g.keyspace.Name, q.Key)
 	k.Request, k.Response = r, response
 	k.Level = q.Level
 	k.Work = p.c.caller.Sizes.OfRead(g.keyspace.Name, q)
@@ -57,24 +58,26 @@ func (p pinned) read(ctx context.Context, g *groupRead, s *Session) (err error) 
 	return k.Run(ctx)
 }
 
-func (p pinned) write(ctx context.Context, ks shard.Keyspace, group store.GroupID, c store.Command, s *Session, wait time.Duration) (result store.Result, err error) {
-	defer func() { err = p.explain(c.Name(), ks.Name, err) }()
+func (p pinned) write(ctx context.Context, w *groupWrite, s *Session) (err error) {
+	c, keyspace := &w.command, w.keyspace.Name
+	defer func() { err = p.explain(c.Name(), keyspace, err) }()
 	tok, err := p.c.wholeToken(ctx, s)
 	if err != nil {
-		return result, p.c.forCaller(ctx, err)
+		return p.c.forCaller(ctx, err)
 	}
-	r, response := protocol.ToCommand(c), new(kvpb.WriteResponse)
-	r.Keyspace, r.KeyspaceId, r.Shard = ks.Name, group.Keyspace, group.Shard
-	r.Token, r.SessionWaitNs = tok, int64(wait)
-	k := p.newCall(call.EntryWrite, c.Name(), ks.Name, c.Key)
-	if k.Keyspace.Mode == store.AP && call.OfWrite(&k.Keyspace, c.W) == call.AckedWrite {
+	r, response := protocol.ToCommand(*c), new(kvpb.WriteResponse)
+	r.Keyspace = keyspace
+	r.KeyspaceId, r.Shard = w.group.Keyspace, w.group.Shard
+	r.Token, r.SessionWaitNs = tok, int64(w.wait)
+	k := p.newCall(call.EntryWrite, c.Name(), keyspace, c.Key)
+	if k.Keyspace.Mode == store.AP && call.OfWrite(k.Keyspace, c.W) == call.AckedWrite {
 		k.Kind = call.EntryAckedWrite
 	}
 	k.Request, k.Response = r, response
 	k.Work.Work = admission.OfWrite(c.Op, r)
-	p.c.caller.Sizes.NotePut(ks.Name, &c)
+	p.c.caller.Sizes.NotePut(keyspace, c)
 	k.Decode = func() (_ int, err error) {
-		result, err = protocol.FromResult(response)
+		w.result, err = protocol.FromResult(response)
 		switch merged := s.merge(response.GetToken(), tok); {
 		case merged == nil:
 		case err == nil:
@@ -82,13 +85,12 @@ func (p pinned) write(ctx context.Context, ks shard.Keyspace, group store.GroupI
 		case isDefinite(err):
 			err = forgotten(err, merged)
 		}
-		return k.Work.SizeWith(&result), err
+		return k.Work.SizeWith(&w.result), err
 	}
-	err = k.Run(ctx)
-	return result, err
+	return k.Run(ctx)
 }
 
-func (p pinned) watch(life, ctx context.Context, ks shard.Keyspace, r *kvpb.WatchRequest, _ string) (stream *transport.WatchStream, _ string, err error) {
+func (p pinned) watch(life, ctx context.Context, ks *shard.Keyspace, r *kvpb.WatchRequest, _ string) (stream *transport.WatchStream, _ string, err error) {
 	k := p.c.newCall(call.EntryRead, "watch", ks, store.GroupID{})
 	k.Send = func(ctx context.Context, cc *transport.Conn) (came transport.Reach, err error) {
 		stream, came, err = cc.OpenWatch(life, ctx, kvpb.Front_Watch_FullMethodName, r)

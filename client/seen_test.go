@@ -46,7 +46,7 @@ func TestAnswersSeenAreNotShared(t *testing.T) {
 	s.keep("ks", "k", read, at)
 	spoil(read)
 	for range 2 {
-		got, ok := s.last(new(route.Router), "ks", "k", time.Hour)
+		got, ok := s.last(route.New(route.Config{}), "ks", "k", time.Hour)
 		if got.Age = 0; !ok || !reflect.DeepEqual(got, fresh()) {
 			t.Fatalf("it is %+v", got)
 		}
@@ -58,7 +58,7 @@ func TestAnswerThatIsReadStays(t *testing.T) {
 	s, at := &seen{}, time.Now()
 	for i := range maxSeen + 10 {
 		s.keep("ks", fmt.Sprint(i), Item{}, at)
-		if _, ok := s.last(new(route.Router), "ks", "0", time.Hour); !ok {
+		if _, ok := s.last(route.New(route.Config{}), "ks", "0", time.Hour); !ok {
 			t.Fatalf("it is gone after %d others", i)
 		}
 	}

@@ -88,7 +88,8 @@ func blocksSession(err error) bool {
 
 // noteError notes the error of a call that has sent this session's token only.
 func (s *Session) noteError(err error) {
-	if s.noteRefusal(err); err != nil && store.AsError(err).Code == store.TokenMismatch {
+	s.noteRefusal(err)
+	if err != nil && store.AsError(err).Code == store.TokenMismatch {
 		s.outdated.Store(true)
 	}
 }
@@ -151,15 +152,15 @@ type answer struct {
 	resumable bool
 }
 
-func (s *Session) read(t shard.Topology, a answer) error {
+func (s *Session) read(t *shard.Topology, a *answer) error {
 	return s.fold(t, a, (*token.Token).Read)
 }
 
-func (s *Session) wrote(t shard.Topology, a answer) error {
+func (s *Session) wrote(t *shard.Topology, a *answer) error {
 	return s.fold(t, a, (*token.Token).Wrote)
 }
 
-func (s *Session) fold(t shard.Topology, a answer, into func(*token.Token, store.GroupID, store.Entry) error) error {
+func (s *Session) fold(t *shard.Topology, a *answer, into func(*token.Token, store.GroupID, store.Entry) error) error {
 	others, err := token.DecodeDeps(a.deps)
 	if err != nil {
 		return err
@@ -229,7 +230,8 @@ func (s *Session) progress(group store.GroupID) (uint64, error) {
 
 // absorb adds what a branch has seen in a call, and returns the outcome of that call.
 func (s *Session) absorb(branch *Session, outcome error) error {
-	if s.noteRefusal(outcome); branch.Outdated() {
+	s.noteRefusal(outcome)
+	if branch.Outdated() {
 		s.outdated.Store(true)
 	}
 	seen := branch.snapshot()
@@ -311,9 +313,9 @@ const MaxToken = token.MaxString
 // remember adds the answer to a write to the session: what was written, or what a failed condition
 // has read. If that fails, the session is incomplete, and the error says so; errors.Is still finds
 // the Conflict.
-func (c *Client) remember(s *Session, group store.GroupID, tok []byte, r store.Result, outcome error) error {
+func (c *Client) remember(s *Session, group store.GroupID, tok []byte, r *store.Result, outcome error) error {
 	t := c.router.Topology()
-	came := answer{group: group, entry: r.Entry, deps: r.Deps, signatures: r.Signatures, token: tok}
+	came := &answer{group: group, entry: r.Entry, deps: r.Deps, signatures: r.Signatures, token: tok}
 	switch {
 	case outcome == nil:
 		if err := s.wrote(t, came); err != nil {

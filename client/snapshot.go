@@ -146,7 +146,7 @@ func (k *Keyspace) Restore(ctx context.Context, in io.ReadSeeker, opts ...Option
 
 // savable is the keyspace as a node knows it now, if it is one that can be saved, and the
 // cluster it is in.
-func (k *Keyspace) savable(ctx context.Context) (ks shard.Keyspace, cluster string, err error) {
+func (k *Keyspace) savable(ctx context.Context) (ks *shard.Keyspace, cluster string, err error) {
 	if k.c.cfg.At != "" {
 		return ks, "", &store.Error{Code: store.Unsupported, Msg: "a snapshot needs direct connections, and cannot be routed by an entry node", Try: "a client without At"}
 	}
@@ -173,7 +173,7 @@ func forTransfer(ctx context.Context, cc *transport.Conn) (context.Context, cont
 }
 
 // saveGroup asks the group's members, one after the other, until one has sent all.
-func (c *Client) saveGroup(ctx context.Context, ks shard.Keyspace, n uint32, out io.Writer) error {
+func (c *Client) saveGroup(ctx context.Context, ks *shard.Keyspace, n uint32, out io.Writer) error {
 	id := store.GroupID{Keyspace: ks.ID, Shard: n}
 	s, whole := &saving{out: out}, ctx
 	k := c.newCall(call.Transfer, "save", ks, id)
@@ -253,7 +253,7 @@ func (s *saving) discard(why error) bool {
 
 // restoreGroup hands one group to whoever leads it, as long as it is certain that nothing
 // was changed.
-func (c *Client) restoreGroup(ctx context.Context, ks shard.Keyspace, n uint32, p *restoring) (RestoredGroup, error) {
+func (c *Client) restoreGroup(ctx context.Context, ks *shard.Keyspace, n uint32, p *restoring) (RestoredGroup, error) {
 	p.id = store.GroupID{Keyspace: ks.ID, Shard: n}
 	var done *kvpb.RestoreSnapshotResponse
 	k := c.newCall(call.Transfer.AtLeader(), "restore", ks, p.id)
@@ -310,7 +310,7 @@ func (p *restoring) send(stream grpc.ClientStreamingClient[kvpb.SnapshotChunk, k
 }
 
 // checkSnapshot refuses a snapshot of something else before the first group is touched.
-func checkSnapshot(file Snapshot, ks shard.Keyspace, cluster string, anywhere bool) error {
+func checkSnapshot(file Snapshot, ks *shard.Keyspace, cluster string, anywhere bool) error {
 	try := hint.ForeignSnapshot.For(hint.Go)
 	switch groups := len(file.Groups); {
 	case groups != int(ks.Groups):

@@ -139,7 +139,7 @@ func oldestMissed(reports []ackReport, lastWriterWins bool) (oldest time.Duratio
 
 // askReplicas returns the reports of the members that respond, and an error if one does not. It uses the connections
 // directly, so that samples affect no session, circuit breaker, bulkhead or retry budget.
-func (c *Client) askReplicas(ctx context.Context, ks shard.Keyspace, s *sample) (reports []ackReport, err error) {
+func (c *Client) askReplicas(ctx context.Context, ks *shard.Keyspace, s *sample) (reports []ackReport, err error) {
 	var mu sync.Mutex
 	members := ks.Members(s.group.Shard)
 	err = parallel(len(members), func(i int) error {

@@ -53,12 +53,12 @@ func TestAnswerSeenBeforeTheMachineWasSuspendedIsOld(t *testing.T) {
 		"set back":  linktest.Suspended(now, -time.Hour),
 	} {
 		c.seen.keep("ks", name, Item{}, at)
-		if item, ok := c.seen.last(new(route.Router), "ks", name, time.Minute); ok {
+		if item, ok := c.seen.last(route.New(route.Config{}), "ks", name, time.Minute); ok {
 			t.Errorf("%s: it is %v old", name, item.Age)
 		}
 	}
 	c.seen.keep("ks", "awake", Item{}, now)
-	if _, ok := c.seen.last(new(route.Router), "ks", "awake", time.Minute); !ok {
+	if _, ok := c.seen.last(route.New(route.Config{}), "ks", "awake", time.Minute); !ok {
 		t.Error("an answer of this moment is too old")
 	}
 }

@@ -26,13 +26,13 @@ import (
 func (k *Keyspace) Increment(ctx context.Context, key string, delta int64, opts ...Option) (int64, Result, error) {
 	r, err := k.Write(ctx, store.Command{Op: store.Increment, Key: key, Delta: delta}, opts...)
 	if err != nil {
-		return 0, resultOf(r), err
+		return 0, resultOf(&r), err
 	}
 	sum, err := strconv.ParseInt(string(r.Value), 10, 64)
 	if err != nil {
 		err = &store.Error{Code: store.Unknown, Op: store.Increment.String(), Keyspace: k.name, Msg: "the sum in the response cannot be read", Cause: err}
 	}
-	return sum, resultOf(r), err
+	return sum, resultOf(&r), err
 }
 
 // TxnResult is the result of a transaction.

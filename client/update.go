@@ -97,7 +97,7 @@ func (k *Keyspace) replace(ctx context.Context, item Item, change func(Item) ([]
 	}
 	r, err := k.Write(ctx, cmd, forCommand(cmd, opts)...)
 	leaseEnded := cmd.Lease != 0 && errors.Is(err, store.NotFound) // and the key was deleted with it
-	return resultOf(r), keyChanged(err) || leaseEnded || errors.Is(err, store.TooManySiblings), err
+	return resultOf(&r), keyChanged(err) || leaseEnded || errors.Is(err, store.TooManySiblings), err
 }
 
 // awaitTurn is turns.take with a limit. After that the update goes on out of turn, so a function that is slow,
@@ -119,7 +119,10 @@ func conflictWait(conflicts int, round time.Duration) time.Duration {
 // updateMode returns the mode of the keyspace, or Unsupported if its keys are not plain values.
 func (k *Keyspace) updateMode(ctx context.Context) (store.Mode, error) {
 	ks, err := k.current(ctx, 0)
-	if err == nil && ks.Mode != store.CP && ks.Policy != store.LWW && ks.Policy != store.Siblings {
+	if err != nil {
+		return 0, err
+	}
+	if ks.Mode != store.CP && ks.Policy != store.LWW && ks.Policy != store.Siblings {
 		err = &store.Error{Code: store.Unsupported, Msg: fmt.Sprintf("a key of a %v keyspace cannot be replaced", ks.Policy), Try: "Increment, Add or PutField"}
 	}
 	return ks.Mode, err

@@ -252,8 +252,8 @@ func (c *Client) askAboutSession(ctx context.Context, op, method string, tok *to
 		return &store.Error{Code: store.Unsupported, Op: op, Msg: "the cluster has no catalog"}
 	}
 	request := &kvpb.SessionRequest{Cluster: tok.Cluster, Epoch: tok.Epoch, Entries: entries.Encode(), User: protocol.UserOf(ctx), RenewsReceipts: true}
-	k := c.newCall(call.Inquiry, op, catalog, store.CatalogGroup)
-	k.Keyspace.Mode = store.AP // a node without a majority serves it, too
+	catalog.Mode = store.AP // a node without a majority serves it, too
+	k := c.newCall(call.Inquiry, op, &catalog, store.CatalogGroup)
 	k.Pick = func(route []string) []string {
 		if c.cfg.At != "" {
 			return []string{c.cfg.At}

@@ -94,7 +94,7 @@ func (w *Watch) establish(q store.WatchQuery, o options) (err error) {
 	defer timed.End()
 	ctx, traced := k.begin(timed, "watch")
 	defer func() { tracing.End(traced, err) }()
-	return k.explain(protocol.AsOldPosition(k.routed(ctx, func(ks shard.Keyspace) error {
+	return k.explain(protocol.AsOldPosition(k.routed(ctx, func(ks *shard.Keyspace) error {
 		err := w.connect(ctx, ks, q, o)
 		if q.From > 1 && misfitsMigrated(ks, err) {
 			return protocol.OldPosition()
@@ -103,7 +103,7 @@ func (w *Watch) establish(q store.WatchQuery, o options) (err error) {
 	})))
 }
 
-func (w *Watch) connect(ctx context.Context, ks shard.Keyspace, q store.WatchQuery, o options) error {
+func (w *Watch) connect(ctx context.Context, ks *shard.Keyspace, q store.WatchQuery, o options) error {
 	k := w.k
 	groups, err := watched(ks, q, o.shard)
 	if err != nil {

@@ -26,11 +26,11 @@ func newWatchManager(c *Client) *watch.Manager {
 // watchClient implements watch.Client.
 type watchClient struct{ c *Client }
 
-func (w watchClient) OpenStream(life, ctx context.Context, ks shard.Keyspace, r *kvpb.WatchRequest, last string) (*transport.WatchStream, string, error) {
+func (w watchClient) OpenStream(life, ctx context.Context, ks *shard.Keyspace, r *kvpb.WatchRequest, last string) (*transport.WatchStream, string, error) {
 	return w.c.dispatch.watch(life, ctx, ks, r, last)
 }
 
-func (w watchClient) OpenFeed(life, ctx context.Context, ks shard.Keyspace, r *kvpb.FeedOpen, last string) (stream *transport.FeedStream, node string, err error) {
+func (w watchClient) OpenFeed(life, ctx context.Context, ks *shard.Keyspace, r *kvpb.FeedOpen, last string) (stream *transport.FeedStream, node string, err error) {
 	node, err = w.c.openStream(ctx, ks, r.GetPosition().GetShard(), last, func(ctx context.Context, cc *transport.Conn) (came transport.Reach, err error) {
 		stream, came, err = cc.OpenFeed(life, ctx, r)
 		return came, err
@@ -59,7 +59,7 @@ type watchSession struct{ *Session }
 
 func (s watchSession) EncodeFor(group store.GroupID) ([]byte, error) { return s.encodeFor(group) }
 
-func (s watchSession) Observe(t shard.Topology, u *watch.Update) error {
+func (s watchSession) Observe(t *shard.Topology, u *watch.Update) error {
 	if s.own != nil {
 		for _, e := range u.Events {
 			s.own.note(u.Group, []needs.Span{{From: e.Key}}, needs.Need{Read: u.Entry})
@@ -68,7 +68,7 @@ func (s watchSession) Observe(t shard.Topology, u *watch.Update) error {
 	if len(u.Token) > 0 {
 		return s.merge(u.Token, nil)
 	}
-	return s.read(t, answer{group: u.Group, entry: u.Entry, deps: u.Deps})
+	return s.read(t, &answer{group: u.Group, entry: u.Entry, deps: u.Deps})
 }
 
 func (s watchSession) Fold(group store.GroupID, earlier, later store.Entry) error {
@@ -77,10 +77,10 @@ func (s watchSession) Fold(group store.GroupID, earlier, later store.Entry) erro
 	return s.tok.Fold(group, earlier, later)
 }
 
-func (s watchSession) Advance(t shard.Topology, group store.GroupID, entry store.Entry) error {
+func (s watchSession) Advance(t *shard.Topology, group store.GroupID, entry store.Entry) error {
 	before, err := s.encodeFor(group)
 	if err != nil {
 		return err
 	}
-	return s.read(t, answer{group: group, entry: entry, token: before})
+	return s.read(t, &answer{group: group, entry: entry, token: before})
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // watched returns the groups of a watch.
-func watched(ks shard.Keyspace, q store.WatchQuery, only *uint32) ([]uint32, error) {
+func watched(ks *shard.Keyspace, q store.WatchQuery, only *uint32) ([]uint32, error) {
 	if q.Key != "" {
 		if n := ks.Shard(q.Key); only == nil || *only == n {
 			return []uint32{n}, nil
@@ -32,7 +32,7 @@ func watched(ks shard.Keyspace, q store.WatchQuery, only *uint32) ([]uint32, err
 }
 
 // watchStart returns the position in group n after which a watch starts.
-func (k *Keyspace) watchStart(ctx context.Context, ks shard.Keyspace, n uint32, q store.WatchQuery, o options) (watch.Start, error) {
+func (k *Keyspace) watchStart(ctx context.Context, ks *shard.Keyspace, n uint32, q store.WatchQuery, o options) (watch.Start, error) {
 	switch {
 	case o.since != nil && k.c.predatesMigration(*o.since, ks, n):
 		return watch.Start{}, protocol.OldPosition()
@@ -49,7 +49,7 @@ func (k *Keyspace) watchStart(ctx context.Context, ks shard.Keyspace, n uint32, 
 	startsNow := q.From == 0 && o.since == nil
 	var seen *Session
 	var revision uint64
-	_, err := k.withSession(ctx, o.session, a, func(s *Session, wait time.Duration) (err error) {
+	_, err := k.withSession(ctx, o.session, &a, func(s *Session, wait time.Duration) (err error) {
 		seen = s.branchFor(group)
 		// The beginning must be known, or a stream that breaks before its first message could not be resumed
 		// without a gap. The read also finds out whether the client's own session can be reached.
@@ -95,7 +95,7 @@ type positionRead struct {
 //
 // Watches beyond maxOwnPositions share one read, so their number does not add to the time that each takes. The position
 // may then precede the call by a round trip, as it may at a follower.
-func (k *Keyspace) readPosition(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.WatchQuery, seen *Session) (*Session, uint64, error) {
+func (k *Keyspace) readPosition(ctx context.Context, ks *shard.Keyspace, group store.GroupID, q store.WatchQuery, seen *Session) (*Session, uint64, error) {
 	key := positionKey{group, seen.Token(), protocol.UserOf(ctx), route.LeaderPreferred(ctx)}
 	own := &positionRead{done: make(chan struct{})}
 	crowded := k.c.starting.Add(1) > maxOwnPositions

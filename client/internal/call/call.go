@@ -49,7 +49,7 @@ type Operation struct {
 	Caller   *Caller
 	Kind     Kind
 	Name     string // as in errors and events
-	Keyspace shard.Keyspace
+	Keyspace *shard.Keyspace
 	Group    store.GroupID
 
 	Level store.Level // of a read

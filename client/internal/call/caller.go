@@ -69,7 +69,7 @@ type Client interface {
 	// Contact fetches the topology.
 	Contact(ctx context.Context) error
 	// MayBePaused reports whether a migration of the keyspace is running, or has just finished.
-	MayBePaused(shard.Keyspace) bool
+	MayBePaused(*shard.Keyspace) bool
 	// ForCaller returns an error as the application gets it.
 	ForCaller(ctx context.Context, err error) error
 }

@@ -11,10 +11,10 @@ import (
 
 // These operations have no client, so the rules cannot use one.
 var (
-	cpRead        = Operation{Kind: SessionRead, Keyspace: shard.Keyspace{Mode: store.CP}}
-	cpWrite       = Operation{Kind: CPWrite, Keyspace: shard.Keyspace{Mode: store.CP}}
-	apRead        = Operation{Kind: SessionRead, Keyspace: shard.Keyspace{Mode: store.AP}}
-	apWrite       = Operation{Kind: LocalWrite, Keyspace: shard.Keyspace{Mode: store.AP}}
+	cpRead        = Operation{Kind: SessionRead, Keyspace: &shard.Keyspace{Mode: store.CP}}
+	cpWrite       = Operation{Kind: CPWrite, Keyspace: &shard.Keyspace{Mode: store.CP}}
+	apRead        = Operation{Kind: SessionRead, Keyspace: &shard.Keyspace{Mode: store.AP}}
+	apWrite       = Operation{Kind: LocalWrite, Keyspace: &shard.Keyspace{Mode: store.AP}}
 	catalogChange = Operation{Kind: CatalogChange}
 	hurriedRead   = Operation{Kind: SessionRead, SessionWait: time.Second}
 	entryRead     = Operation{Kind: EntryRead}

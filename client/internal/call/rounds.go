@@ -6,6 +6,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -52,7 +53,7 @@ func (k *Call) Abort(err *store.Error) { k.progress.last = err }
 // Outcome returns the error of all rounds, or nil. It names no keyspace, because the group may be that of the catalog.
 func (k *Call) Outcome(ctx context.Context) error {
 	op := k.Operation
-	op.Keyspace.Name = ""
+	op.Keyspace = &shard.Keyspace{Mode: k.Keyspace.Mode}
 	op.Group = store.GroupID{}
 	return k.Caller.Client.ForCaller(ctx, k.diagnose(k.progress.outcome(&op, k.Node)))
 }

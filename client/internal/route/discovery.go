@@ -90,10 +90,8 @@ func (d *Discovery) Fetch(ctx context.Context, keyspace string) (err error) {
 		return store.Expired(ctx, "the topology")
 	}
 	defer func() { <-d.fetching }()
-	if t, fetched := d.router.lastFetch(); fetched.After(asked) {
-		if _, ok := t.Keyspace(keyspace); ok || keyspace == "" {
-			return nil
-		}
+	if d.router.lastFetch().After(asked) && (keyspace == "" || d.router.Keyspace(keyspace) != nil) {
+		return nil
 	}
 	if d.unanswered.began.After(asked) {
 		return d.unanswered.err
@@ -145,7 +143,7 @@ const fresh = time.Second
 // RenewSoon fetches the topology in the background, unless it is fresh or being fetched. A node that
 // refuses to serve may be about to leave the cluster, and calls must not be there when it ends.
 func (d *Discovery) RenewSoon(ctx context.Context) {
-	if _, fetched := d.router.lastFetch(); time.Since(fetched) <= fresh || !d.renewing.CompareAndSwap(false, true) {
+	if time.Since(d.router.lastFetch()) <= fresh || !d.renewing.CompareAndSwap(false, true) {
 		return
 	}
 	if !d.tasks.TryGo(func() {
@@ -195,7 +193,7 @@ func (d *Discovery) refresh() {
 	defer d.ScheduleRefresh()
 	ctx, cancel := deadline.WithSoft(d.tasks.Context(), refreshTimeout)
 	defer cancel()
-	if _, fetched := d.router.lastFetch(); time.Since(fetched) > fresh && d.Fetch(ctx, "") != nil {
+	if time.Since(d.router.lastFetch()) > fresh && d.Fetch(ctx, "") != nil {
 		return // the old topology remains in use
 	}
 	d.SurveyIfDue(time.Now())
@@ -203,8 +201,8 @@ func (d *Discovery) refresh() {
 
 // Renew returns the current state of the keyspace. If the topology is suspect or not fresh, it is fetched
 // first, for at most a quarter of the time that is left.
-func (d *Discovery) Renew(ctx context.Context, k shard.Keyspace, suspect bool) shard.Keyspace {
-	if _, fetched := d.router.lastFetch(); suspect || time.Since(fetched) > fresh {
+func (d *Discovery) Renew(ctx context.Context, k *shard.Keyspace, suspect bool) *shard.Keyspace {
+	if suspect || time.Since(d.router.lastFetch()) > fresh {
 		deadline, _ := ctx.Deadline()
 		part, cancel := context.WithTimeout(ctx, time.Until(deadline)/4)
 		defer cancel()
@@ -238,7 +236,7 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 		return health.TimedOut, err
 	}
 	known := d.router.Topology()
-	request := &kvpb.TopologyRequest{Keyspace: keyspace, Known: protocol.TopologyDigest(known)}
+	request := &kvpb.TopologyRequest{Keyspace: keyspace, Known: protocol.TopologyDigest(*known)}
 	response, began := &kvpb.TopologyResponse{}, time.Now()
 	if _, err := cc.Unary(ctx, kvpb.KV_Topology_FullMethodName, request, response); errors.Is(err, store.Unsupported) {
 		return health.TimedOut, cc.Unreachable(transport.ErrNoNode) // every node has this call
@@ -249,7 +247,7 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 	if delayed { // the time says nothing about the distance
 		took = -1
 	}
-	t, err := protocol.FromTopologyUpdate(response, known)
+	t, err := protocol.FromTopologyUpdate(response, *known)
 	if err != nil {
 		return health.Answered, err
 	}
@@ -300,7 +298,7 @@ func (d *Discovery) noteOtherCluster(e transport.Endpoint, other shard.Topology)
 		return // the client waits for the cluster of Config.Cluster, and has nothing of it yet
 	}
 	addr := cmp.Or(e.Seed, d.router.Addr(e.Node))
-	if d.takeover.note(addr, other.Node, own, d.seeds) {
+	if d.takeover.note(addr, other.Node, *own, d.seeds) {
 		d.replaced(&store.Error{
 			Code: store.ClusterReplaced,
 			Msg: fmt.Sprintf("no node of the client's cluster responds, and the node at %s belongs to %s",

@@ -63,7 +63,7 @@ func (d *Discovery) sendLargePing(node string) (began time.Time, _ health.Verdic
 	if d.router.Node(node).LargeEvidence().Doubted {
 		send = cc.UnaryOnBulk
 	}
-	request := &kvpb.TopologyRequest{Known: protocol.TopologyDigest(d.router.Topology()), Padding: padding}
+	request := &kvpb.TopologyRequest{Known: protocol.TopologyDigest(*d.router.Topology()), Padding: padding}
 	began = time.Now()
 	_, err = send(ctx, kvpb.KV_Topology_FullMethodName, request, new(kvpb.TopologyResponse))
 	switch {

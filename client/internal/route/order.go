@@ -93,9 +93,9 @@ func (r *Router) updateDistances() {
 		}
 		p.distance = class
 	}
-	entry, _ := r.topology.ByName(r.entry)
+	entry, _ := r.Topology().ByName(r.entry)
 	zone := cmp.Or(r.cfg.Zone, entry.Zone) // before the survey, the fastest seed is the best guess
-	for _, n := range r.topology.Nodes {
+	for _, n := range r.Topology().Nodes {
 		if p := r.nodes[n.Name]; p != nil && zone != "" && n.Zone != zone {
 			p.distance += otherZone
 		}

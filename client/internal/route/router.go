@@ -38,8 +38,9 @@ type Router struct {
 	born     time.Time
 	surveyed atomic.Int64 // when to survey the nodes next, in nanoseconds after that
 
+	topology atomic.Pointer[shard.Topology] // never nil; replaced under mu
+
 	mu       sync.Mutex
-	topology shard.Topology
 	fetched  time.Time
 	entry    string // the first node that answered, until the client has surveyed the others; then ""
 	leaders  map[store.GroupID]string
@@ -72,27 +73,36 @@ func New(cfg Config) *Router {
 		leaders: make(map[store.GroupID]string), nodes: make(map[string]*nodeState), searches: make(map[store.GroupID]search),
 	}
 	r.surveyed.Store(int64(firstSurvey))
+	r.topology.Store(new(shard.Topology))
 	return r
 }
 
-// Topology returns the last topology. The caller must not change it.
-func (r *Router) Topology() shard.Topology {
-	t, _ := r.lastFetch()
-	return t
+// Topology returns the last topology. It is never changed, so calls share it and its keyspaces.
+func (r *Router) Topology() *shard.Topology { return r.topology.Load() }
+
+// Keyspace returns the keyspace that has the name in the last topology, or nil.
+func (r *Router) Keyspace(name string) *shard.Keyspace {
+	all := r.Topology().Keyspaces
+	for i := range all {
+		if all[i].Name == name {
+			return &all[i]
+		}
+	}
+	return nil
 }
 
 // Current returns the keyspace as the last topology has it, or k if it is not there any more.
-func (r *Router) Current(k shard.Keyspace) shard.Keyspace {
+func (r *Router) Current(k *shard.Keyspace) *shard.Keyspace {
 	if now, ok := r.Topology().KeyspaceByID(k.ID); ok {
-		return now
+		return &now
 	}
 	return k
 }
 
 // WasMigrated reports whether the client knows that a migration has replaced the keyspace.
-func (r *Router) WasMigrated(ks shard.Keyspace) bool {
-	now, _ := r.Topology().Keyspace(ks.Name)
-	return now.MigratedFrom(ks.ID)
+func (r *Router) WasMigrated(ks *shard.Keyspace) bool {
+	now := r.Keyspace(ks.Name)
+	return now != nil && now != ks && now.MigratedFrom(ks.ID)
 }
 
 // Migrated returns the error of a call on such a keyspace.
@@ -103,19 +113,15 @@ func Migrated() *store.Error {
 	}
 }
 
-// lastFetch returns the topology and when it was fetched, the zero time if never.
-func (r *Router) lastFetch() (shard.Topology, time.Time) {
+// lastFetch returns when the topology was fetched, the zero time if never.
+func (r *Router) lastFetch() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.topology, r.fetched
+	return r.fetched
 }
 
 // Cluster returns the ID of the cluster, or "" if it is not known yet.
-func (r *Router) Cluster() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.topology.Cluster
-}
+func (r *Router) Cluster() string { return r.Topology().Cluster }
 
 // Incarnation returns the cluster, or the zero value if it is not known yet.
 func (r *Router) Incarnation() shard.Incarnation { return r.Topology().Incarnation() }
@@ -143,7 +149,8 @@ func (r *Router) learn(t shard.Topology) error {
 	}()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	want := r.topology.Incarnation()
+	last := *r.Topology()
+	want := last.Incarnation()
 	if want.Cluster == "" {
 		want = shard.Incarnation{Cluster: cmp.Or(r.cfg.Cluster, t.Cluster), Epoch: t.Epoch}
 	}
@@ -157,12 +164,13 @@ func (r *Router) learn(t shard.Topology) error {
 		r.entry = t.Node
 	}
 	r.fetched = time.Now()
-	t.Version = max(t.Version, r.topology.Version) // it only grows, and not every node sends it
-	r.topology.Version = t.Version
-	if t.Revision < r.topology.Revision {
+	t.Version = max(t.Version, last.Version) // it only grows, and not every node sends it
+	if t.Revision < last.Revision {
+		last.Version = t.Version
+		r.topology.Store(&last)
 		return nil
 	}
-	r.topology = t
+	r.topology.Store(&t)
 	maps.DeleteFunc(r.nodes, func(node string, p *nodeState) bool {
 		maps.DeleteFunc(p.bulkheads, func(c Compartment, _ *admission.Gate) bool {
 			_, there := t.KeyspaceByID(c.Keyspace)

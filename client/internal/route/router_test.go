@@ -48,7 +48,8 @@ func TestClientsOfALargeClusterSurveyDifferentNodes(t *testing.T) {
 	surveys := make(map[string]int)
 	for offset := range cluster.Nodes {
 		r := New(Config{})
-		r.offset, r.topology = offset, cluster
+		r.offset = offset
+		r.topology.Store(&cluster)
 		for _, n := range r.toSurvey() {
 			surveys[n.Name]++
 		}

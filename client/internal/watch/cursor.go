@@ -20,9 +20,9 @@ type Session interface {
 	// EncodeFor returns the part of the token that a read of the group needs.
 	EncodeFor(group store.GroupID) ([]byte, error)
 	// Observe adds an update and its dependencies.
-	Observe(t shard.Topology, u *Update) error
+	Observe(t *shard.Topology, u *Update) error
 	// Advance adds an entry that covers all that the session has read of the group.
-	Advance(t shard.Topology, group store.GroupID, entry store.Entry) error
+	Advance(t *shard.Topology, group store.GroupID, entry store.Entry) error
 	// Fold removes the actors of an earlier entry that a later one covers by its closures.
 	Fold(group store.GroupID, earlier, later store.Entry) error
 }

@@ -32,7 +32,7 @@ var errStranded = &store.Error{Code: store.Canceled, Msg: "no reachable replica 
 // change, each progress notice, and the move to another node.
 type feed struct {
 	cfg    *Config
-	ks     shard.Keyspace
+	ks     *shard.Keyspace
 	group  store.GroupID
 	stream atomic.Pointer[transport.FeedStream] // the latest; nil before the first
 
@@ -77,7 +77,7 @@ func (d *groupDeps) takeFrom(u *Update) error {
 	return err
 }
 
-func newFeed(cfg *Config, ks shard.Keyspace, group store.GroupID) *feed {
+func newFeed(cfg *Config, ks *shard.Keyspace, group store.GroupID) *feed {
 	return &feed{cfg: cfg, ks: ks, group: group, subscriptions: make(map[uint64]*subscription), hasRequests: make(chan struct{}, 1)}
 }
 

@@ -23,7 +23,7 @@ var errUnsubscribed = &store.Error{Code: store.Unavailable, Msg: "the watch has 
 // subscription or a stream. It belongs to one goroutine.
 type groupWatcher struct {
 	manager *Manager
-	ks      shard.Keyspace
+	ks      *shard.Keyspace
 	query   store.WatchQuery
 	inbox   *inbox
 	cursor  cursor // stands still during a subscription
@@ -123,7 +123,7 @@ func (g *groupWatcher) openStream(life, ctx context.Context, at cursor) error {
 }
 
 // isStranded reports whether a stream was rejected because ap replicas lack writes before its start.
-func isStranded(ks shard.Keyspace, err error) bool {
+func isStranded(ks *shard.Keyspace, err error) bool {
 	return ks.Mode == store.AP && errors.Is(err, store.SessionUnreachable)
 }
 

@@ -25,9 +25,9 @@ import (
 type Client interface {
 	// OpenStream opens the stream of one watcher, if possible at another node than last. It returns the node
 	// that it has asked last. ctx limits the opening, and life the stream.
-	OpenStream(life, ctx context.Context, ks shard.Keyspace, r *kvpb.WatchRequest, last string) (*transport.WatchStream, string, error)
+	OpenStream(life, ctx context.Context, ks *shard.Keyspace, r *kvpb.WatchRequest, last string) (*transport.WatchStream, string, error)
 	// OpenFeed is OpenStream for a feed.
-	OpenFeed(life, ctx context.Context, ks shard.Keyspace, r *kvpb.FeedOpen, last string) (*transport.FeedStream, string, error)
+	OpenFeed(life, ctx context.Context, ks *shard.Keyspace, r *kvpb.FeedOpen, last string) (*transport.FeedStream, string, error)
 	// Backoff returns the wait before the next attempt to connect. last is the previous wait, or 0.
 	Backoff(last time.Duration) time.Duration
 	// Pause waits for d. It returns an error if ctx ends or the client is closed before.
@@ -78,7 +78,7 @@ func (m *Manager) usesFeeds() bool {
 
 // subscribe subscribes an inbox to a feed, for the keys and from the position of r. It returns nil if the node
 // refuses, or does not answer before ctx ends.
-func (m *Manager) subscribe(ctx context.Context, ks shard.Keyspace, r *kvpb.WatchRequest, in *inbox, p *checkpoint) *subscription {
+func (m *Manager) subscribe(ctx context.Context, ks *shard.Keyspace, r *kvpb.WatchRequest, in *inbox, p *checkpoint) *subscription {
 	r.User = protocol.UserOf(ctx)
 	key := feedKey{group: store.GroupID{Keyspace: ks.ID, Shard: r.GetShard()}, user: r.GetUser()}
 	if route.LeaderPreferred(ctx) {
@@ -102,7 +102,7 @@ func (m *Manager) subscribe(ctx context.Context, ks shard.Keyspace, r *kvpb.Watc
 }
 
 // addToFeed adds a pending subscription to a feed with the key, and returns it. It starts a feed if none takes it.
-func (m *Manager) addToFeed(ks shard.Keyspace, key feedKey, s *subscription, join *kvpb.FeedJoin) *feed {
+func (m *Manager) addToFeed(ks *shard.Keyspace, key feedKey, s *subscription, join *kvpb.FeedJoin) *feed {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, f := range m.feeds[key] {

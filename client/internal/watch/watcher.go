@@ -11,7 +11,7 @@ import (
 
 // Options describes a watch.
 type Options struct {
-	Keyspace shard.Keyspace
+	Keyspace *shard.Keyspace
 	Query    store.WatchQuery // selects the keys; the Start of each group replaces From
 	Session  Session          // Consume adds the updates to it
 
