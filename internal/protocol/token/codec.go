@@ -94,7 +94,8 @@ func (t *Token) pack() vector {
 func (t *Token) unpack() {
 	t.seen = slices.DeleteFunc(t.seen, func(m progress) bool {
 		record := m.group.Shard&givenUpBit != 0
-		if m.group.Shard &^= givenUpBit; record {
+		m.group.Shard &^= givenUpBit
+		if record {
 			t.givenUp.raise(m)
 		}
 		return record
@@ -120,6 +121,9 @@ func (t *Token) Only(group store.GroupID) *Token {
 // Spilled returns only the mark and the receipts.
 func (t *Token) Spilled() Deps {
 	end, _ := t.seen.search(signatureGroup, 0) // it follows the catalog's group
+	if end == 0 {
+		return Deps{}
+	}
 	d := unpack(t.seen[:end].entries(anyGroup))
 	d.Mark = cmp.Or(unpack(t.seen[:min(end, 1)].entries(anyGroup)).Mark, d.Mark) // a later epoch must not hide a recovery
 	return d
@@ -144,7 +148,8 @@ func (d Deps) Of(group store.GroupID) store.Entry { return d.pack().Of(group) }
 
 // Without returns the part of d that a group notes. It needs no entry of its own, and the catalog needs no mark.
 func (d Deps) Without(group store.GroupID) Deps {
-	if d.Entries = d.Entries.Beyond(d.Entries.Only(group)); group == store.CatalogGroup {
+	d.Entries = d.Entries.Beyond(d.Entries.Only(group))
+	if group == store.CatalogGroup {
 		d.Mark, d.Receipts = Mark{}, nil
 	}
 	return d
@@ -158,9 +163,10 @@ func (d Deps) Split() iter.Seq[Deps] {
 	return func(yield func(Deps) bool) {
 		const componentBytes, groupBytes = 8 + binary.MaxVarintLen64, 2 * binary.MaxVarintLen64
 		const maxComponents = (MaxPartBytes - MaxPartGroups*groupBytes) / componentBytes
-		packed, first, end, groups := d.pack(), 0, 0, 0
+		packed := d.pack()
+		var first, end, groups int
 		for list := range packed.groups() {
-			if groups == MaxPartGroups || groups > 0 && end-first+len(list) > maxComponents {
+			if groups == MaxPartGroups || (groups > 0 && end-first+len(list) > maxComponents) {
 				if !yield(unpack(Entries{packed.list[first:end]})) {
 					return
 				}
@@ -231,7 +237,8 @@ func DecodeDeps(b store.Deps) (Deps, error) {
 		r.check(err == nil && len(components) > 0 && len(d.list)-before == len(components), "the entry of a group is not what is written")
 		last = group
 	}
-	if r.check(len(r.b) == 0, "bytes are left over"); r.err != nil {
+	r.check(len(r.b) == 0, "bytes are left over")
+	if r.err != nil {
 		return Deps{}, r.invalid("list of dependencies")
 	}
 	return unpack(d), nil

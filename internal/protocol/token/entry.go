@@ -52,12 +52,14 @@ type Component struct {
 // same ID the largest counts, and those with N = 0 are left out. No components are the nil entry.
 func EncodeEntry(components []Component) store.Entry {
 	sorted := slices.DeleteFunc(append(make([]Component, 0, fewComponents), components...), func(c Component) bool { return c.N == 0 })
-	slices.SortFunc(sorted, func(a, b Component) int {
-		return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(b.N, a.N))
-	})
-	sorted = slices.CompactFunc(sorted, func(a, b Component) bool { return a.ID == b.ID })
 	if len(sorted) == 0 {
 		return nil
+	}
+	if len(sorted) > 1 {
+		slices.SortFunc(sorted, func(a, b Component) int {
+			return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(b.N, a.N))
+		})
+		sorted = slices.CompactFunc(sorted, func(a, b Component) bool { return a.ID == b.ID })
 	}
 	b := binary.AppendUvarint(make([]byte, 0, 4+12*len(sorted)), uint64(len(sorted)))
 	for _, c := range sorted {
@@ -81,6 +83,9 @@ func decodeEntry(e store.Entry, components []Component) ([]Component, error) {
 	if e == nil {
 		return nil, nil
 	}
+	if c, ok := onlyComponent(e); ok {
+		return append(components, c), nil
+	}
 	r := reader{b: e}
 	n := r.count(maxComponents, "components")
 	for i := range n {
@@ -97,6 +102,17 @@ func decodeEntry(e store.Entry, components []Component) ([]Component, error) {
 		return nil, r.invalid("entry")
 	}
 	return components, nil
+}
+
+// onlyComponent decodes a valid entry with one component, as every response of a cp group has it. A last byte other
+// than 0 means that the number is above zero, and in its shortest form.
+func onlyComponent(e store.Entry) (_ Component, ok bool) {
+	const numberAt = 1 + 8
+	if len(e) <= numberAt || e[0] != 1 || e[len(e)-1] == 0 {
+		return Component{}, false
+	}
+	n, length := binary.Uvarint(e[numberAt:])
+	return Component{binary.BigEndian.Uint64(e[1:]), n}, numberAt+length == len(e)
 }
 
 // Sum returns the number of writes that the entry of an ap read covers, or the revision of a cp
@@ -148,9 +164,14 @@ type reader struct {
 // and few fail.
 func (r *reader) check(ok bool, complaint string) {
 	if !ok && r.err == nil {
-		r.err = fmt.Errorf("%s", complaint)
+		r.err = malformed(complaint)
 	}
 }
+
+// malformed is the error of a reader. Unlike a call of errors.New, it lets the compiler inline check.
+type malformed string
+
+func (m malformed) Error() string { return string(m) }
 
 func (r *reader) take(n int) []byte {
 	r.check(n <= len(r.b), "it ends too early")

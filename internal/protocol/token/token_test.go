@@ -2,6 +2,7 @@ package token
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -456,4 +457,23 @@ func ExampleToken() {
 	// monotonic [{1 5}]
 	// read-your-writes [{2 7}]
 	// causal [{1 5} {2 7}]
+}
+
+// An entry is valid exactly if EncodeEntry would write it.
+func TestEntryWithOneComponentHasOneForm(t *testing.T) {
+	var try func(e store.Entry, more int)
+	try = func(e store.Entry, more int) {
+		n, _ := binary.Uvarint(e[9:])
+		want := Component{7, n}
+		got, err := DecodeEntry(e)
+		if valid := bytes.Equal(EncodeEntry([]Component{want}), e); valid != (err == nil) || (valid && !slices.Equal(got, []Component{want})) {
+			t.Errorf("%x: got %v, %v", e, got, err)
+		}
+		for i := 0; more > 0 && i < 5; i++ {
+			try(append(e, [...]byte{0, 1, 2, 0x80, 0xff}[i]), more-1)
+		}
+	}
+	start := store.Entry{1, 0, 0, 0, 0, 0, 0, 0, 7}
+	try(start, 4)
+	try(append(start, bytes.Repeat([]byte{0xff}, 8)...), 3)
 }
