@@ -53,7 +53,9 @@ type growth struct {
 	at instant
 }
 
-func newQueue(limits Limits) queue { return queue{limits: limits, usualSize: Usual} }
+func newQueue(limits Limits) queue {
+	return queue{limits: limits, window: window{staysOpen: limits.CallsOnly}, usualSize: Usual}
+}
 
 // waiter is a call that waits.
 type waiter struct {

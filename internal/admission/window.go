@@ -29,6 +29,8 @@ type estimate[T any] struct {
 type window struct {
 	// limit is 0 while the window is open.
 	limit int
+	// staysOpen is set if only the number of calls is limited. The window then counts bytes, and measures nothing.
+	staysOpen bool
 	// bytes is the cost of the calls in progress, and lastCost that of the latest.
 	bytes, lastCost int
 	// Calls are numbered up to last. Those up to forgotten do not count.
@@ -148,12 +150,18 @@ func (w *window) start(c *call, cost int, now instant) {
 	c.cost = cost
 	c.load = w.bytes
 	c.admittedAt = now
-	w.recent = append(w.recent, *c)
+	if !w.staysOpen {
+		w.recent = append(w.recent, *c)
+	}
 }
 
 // finish releases a call, and learns from the time that it took.
 func (w *window) finish(c *call, served bool, now instant) {
 	if c.number <= w.forgotten {
+		return
+	}
+	if w.staysOpen {
+		w.bytes -= c.cost
 		return
 	}
 	least := w.minima[c.class()].value

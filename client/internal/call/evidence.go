@@ -111,7 +111,7 @@ func (k *Call) askWithEvidence(ctx context.Context, need *health.Need) error {
 			return err
 		}
 	}
-	if n.Standing(&health.Need{Since: need.Since}, k.began).Able() {
+	if n.Responsive(need.Since, k.began) {
 		if k.Kind.needsAcks() && !n.Standing(need, k.began.Add(minWait)).Current {
 			discovery.Ping(k.Node) // so that steady writes never wait for one
 		}

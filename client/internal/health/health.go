@@ -214,6 +214,13 @@ func (n *Node) MayLead() bool {
 	return n.silentAt.IsZero() || (time.Since(n.silentAt) > handover && n.circuit.closed())
 }
 
+// Responsive reports whether the node has responded recently and not before since, and has missed no request after that.
+func (n *Node) Responsive(since, now time.Time) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.silentAt.IsZero() && isEvidence(n.respondedAt, since, now)
+}
+
 // AnsweredSince reports whether the node has responded to any call since t.
 func (n *Node) AnsweredSince(t time.Time) bool {
 	n.mu.Lock()

@@ -74,7 +74,7 @@ func rank(r *record, need *Need, now time.Time) Standing {
 	if unable || majority || need.Reported {
 		evidence = r.reportedAt
 	}
-	s.Current = within(evidenceFor, evidence, now) && !evidence.Before(need.Since)
+	s.Current = isEvidence(evidence, need.Since, now)
 	switch {
 	case s.Current || own:
 		s.Ready = true
@@ -122,6 +122,11 @@ func (r *record) reportedUnable(need *Need) bool {
 		return false
 	}
 	return r.report.NotServing[need.Group] || (need.Class&Majority != 0 && r.report.NoMajority[need.Group])
+}
+
+// isEvidence reports whether a response at a time still counts, for a call that needs one from since or later.
+func isEvidence(at, since, now time.Time) bool {
+	return within(evidenceFor, at, now) && (since.IsZero() || !at.Before(since))
 }
 
 // within reports whether less than d has passed since t, including any time in which the machine was suspended.

@@ -36,6 +36,8 @@ func equallyNear(shorter, longer time.Duration) bool {
 type distance int
 
 const (
+	chosen    distance = -2      // by the call
+	near      distance = -1      // Config.Near
 	otherZone distance = 1 << 16 // is added for a node in another zone than the client
 	farthest           = 2 * otherZone
 )
@@ -100,6 +102,9 @@ func (r *Router) updateDistances() {
 			p.distance += otherZone
 		}
 	}
+	if p := r.nodes[r.cfg.Near]; p != nil {
+		p.distance = near
+	}
 }
 
 // place is the position of a node in the order of a call. Lower values come first.
@@ -130,15 +135,12 @@ func (r *Router) Order(out []string, need *health.Need, nodes []string, first st
 			due = append(due, node)
 		}
 		at := place{rank, p.distance, p.lot}
-		switch {
-		case node == first:
-			at.distance = -2
-		case node == r.cfg.Near:
-			at.distance = -1
-		case node == r.entry:
+		if node == r.entry {
 			at.lot = -1
 		}
-		if diverted && node != first {
+		if node == first {
+			at.distance = chosen
+		} else if diverted {
 			at.distance += farthest
 		}
 		if i == 0 || at.nearerThan(preferred) {
