@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -171,6 +172,41 @@ func TestOnlyReachableReplicaBehindAWrongMTUServesSmallWrites(t *testing.T) {
 			m.must(err)
 		}
 	})
+}
+
+// Only the replica near has the session's last write. A small write would reach it, unless the large message of another
+// caller stalls the connection. The default session of a client has a better choice, which is to give up its order.
+func TestWriteThatWaitsBrieflyForItsSessionAvoidsAWrongMTU(t *testing.T) {
+	for name, c := range map[string]struct {
+		mtu  int
+		want store.Outcome
+	}{"wrong MTU": {1400, store.Failed}, "healthy link": {0, store.OK}} {
+		t.Run(name, func(t *testing.T) {
+			withMTUCluster(t, func(m *mtuCluster) {
+				others := shard.Without(m.Nodes(), []string{m.entry, m.near})
+				atNear, closeNear := m.open(m.near)
+				defer closeNear()
+				atEntry, closeEntry := m.open(m.entry)
+				defer closeEntry()
+				m.setRules(
+					link.Rule{From: m.near, To: others[0], Action: link.Hole}, link.Rule{From: m.near, To: others[1], Action: link.Hole},
+					link.Rule{From: m.entry, To: m.near, MTU: c.mtu},
+				)
+				m.putFor(atEntry, 2*mtuGrace)
+				in := client.In(new(client.Session))
+				_, err := atNear.Put(m.t.Context(), "first", nil, in)
+				m.must(err)
+
+				for range 20 {
+					_, err := atEntry.Put(protocol.WithSessionWait(m.t.Context(), 600*time.Millisecond), "second", nil, in)
+					if store.OutcomeOf(err) != c.want {
+						m.t.Fatalf("the put returns %v; want the outcome %s", err, c.want)
+					}
+					time.Sleep(time.Second)
+				}
+			})
+		})
+	}
 }
 
 func TestLargePingsDelayNoWriteOnHealthyLinks(t *testing.T) {

@@ -158,7 +158,7 @@ func (k *Call) learn(ctx context.Context) failure {
 	}
 	switch {
 	case k.progress.failsFast(&k.Operation):
-		rest := slices.DeleteFunc(r.nodes[r.tried:], func(node string) bool { return k.Caller.Router.Rank(node) == health.Silent })
+		rest := slices.DeleteFunc(r.nodes[r.tried:], k.isRisky)
 		r.nodes = r.nodes[:r.tried+len(rest)]
 	case f.slowLeader: // it still leads
 	case k.leftLeader():
@@ -177,6 +177,13 @@ func (k *Call) learn(ctx context.Context) failure {
 		}
 	}
 	return f
+}
+
+// isRisky reports whether a node is not worth an attempt of a call that fails fast, whose caller has another way. Any
+// message may stall a link with a wrong MTU, and would leave the outcome of an ap write unknown.
+func (k *Call) isRisky(node string) bool {
+	router := k.Caller.Router
+	return router.Rank(node) == health.Silent || (k.Kind.bindsToNode() && router.Node(node).LargeEvidence().Doubted)
 }
 
 // redirect makes the named leader the next to be tried. It returns false if the leader was tried
