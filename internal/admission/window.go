@@ -1,10 +1,14 @@
 package admission
 
-import "time"
+import (
+	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/stall"
+)
 
 const (
-	// leastBytes may be in progress when a window closes. The slowest supported link needs half a second for them.
-	leastBytes = 16 << 10
+	// leastBytes may be in progress when a window closes.
+	leastBytes = stall.Large
 	// mostBytes bounds the memory of the calls in progress, however fast they are.
 	mostBytes = 16 << 20
 

@@ -7,8 +7,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/admission"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 )
 
 // No message can pass the bytes in a socket's buffers, and the size of a response is known only when it arrives. So
@@ -91,12 +93,12 @@ func choose(k kind, loadOf func(role) load) choice {
 }
 
 const (
-	// A lone message is small up to maxSmall bytes, which take half a second at 256 kbit/s. Each other call in
-	// progress halves that size, down to minSmall.
-	minSmall, maxSmall = 2 << 10, 16 << 10
+	// A lone message is small up to stall.Large. The calls in progress share that time on the link, so each other one
+	// halves the size, down to minSmall.
+	minSmall = 2 << 10
 	// maxShared is how many bytes of a message may go through the shared stream: as many as the window of a
 	// stream has at first.
-	maxShared = 64 << 10
+	maxShared = protocol.FullBatch
 )
 
 // classify returns the kind of a read or a write, and whether it needs a unary call. Unlike the shared stream, a unary
@@ -104,7 +106,7 @@ const (
 func classify(x *Exchange, others int64, hasBulk func() bool) (k kind, unary bool) {
 	// Admission lets a flood through a few calls at a time, so they may look lone. Being lone only saves a dial.
 	isLarge := func(size int) bool {
-		return size > max(minSmall, maxSmall>>others) || (size > admission.Small && hasBulk())
+		return size > max(minSmall, stall.Large>>others) || (size > admission.Small && hasBulk())
 	}
 	if write, ok := x.Request.(*kvpb.WriteRequest); ok {
 		switch size := len(write.GetValue()) + proto.Size(write.GetTxn()); {

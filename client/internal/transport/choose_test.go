@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -55,15 +56,15 @@ func TestClassify(t *testing.T) {
 		want    kind
 		unary   bool
 	}{
-		"lone put at the limit":    {x: put(maxSmall), want: small},
-		"lone put above it":        {x: put(maxSmall + 1), want: large},
+		"lone put at the limit":    {x: put(stall.Large), want: small},
+		"lone put above it":        {x: put(stall.Large + 1), want: large},
 		"one of many at the limit": {x: put(minSmall), others: 100, want: small},
 		"one of many above it":     {x: put(minSmall + 1), others: 100, want: large},
-		"lone put beside bulk":     {x: put(maxSmall), hasBulk: true, want: large},
+		"lone put beside bulk":     {x: put(stall.Large), hasBulk: true, want: large},
 		"very large put":           {x: put(maxShared + 1), want: large, unary: true},
 		"keep-alive":               {x: Exchange{Request: &kvpb.WriteRequest{Op: kvpb.Op_OP_KEEP_ALIVE}}, want: keepAlive},
 		"get of an absent key":     {x: getOf(0), want: get},
-		"large get":                {x: getOf(maxSmall + 1), want: large},
+		"large get":                {x: getOf(stall.Large + 1), want: large},
 		"lone get of any size":     {x: getOf(-1), want: get, unary: true},
 		"many gets of any size":    {x: getOf(-1), others: 1, want: get},
 		"page":                     {x: Exchange{Request: &kvpb.ReadRequest{Limit: 10}}, want: large, unary: true},

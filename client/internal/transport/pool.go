@@ -21,6 +21,7 @@ import (
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/netdial"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
@@ -210,14 +211,14 @@ func (w wire) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// A write of at least bulkWrite bytes that takes blockedWrite has waited for the other end to accept data.
-const bulkWrite, blockedWrite = 16 << 10, 20 * time.Millisecond
+// A large write that takes blockedWrite has waited for the other end to accept data.
+const blockedWrite = 20 * time.Millisecond
 
 // Write notes the progress of an upload even without receipts, which earlier releases and gRPC proxies do not send.
 func (w wire) Write(b []byte) (int, error) {
 	began := time.Now()
 	n, err := w.Conn.Write(b)
-	if n >= bulkWrite && time.Since(began) >= blockedWrite {
+	if n >= stall.Large && time.Since(began) >= blockedWrite {
 		w.cc.Transfers.Note()
 	}
 	return n, err
