@@ -188,9 +188,10 @@ var errStreamEnds = errors.New("the stream was closed as soon as it was opened")
 func (cc *Conn) send(ctx context.Context, x *Exchange, alone bool) (Reach, error) {
 	w, request, response := &x.Wait, x.Request, x.Response
 	method, ask, want := "/Read", protocol.ReadAsked, protocol.ReadAnswered
+	softWrite := false
 	if r, ok := request.(*kvpb.WriteRequest); ok {
 		method, ask, want = "/Write", protocol.WriteAsked, protocol.WriteAnswered
-		cc.setWait(ctx, w, r)
+		softWrite = cc.setWait(ctx, w, r)
 	}
 	if alone || x.service != "" {
 		return cc.exchangeAlone(ctx, w, "/"+cmp.Or(x.service, kvpb.KV_ServiceDesc.ServiceName)+method, request, response)
@@ -205,6 +206,9 @@ func (cc *Conn) send(ctx context.Context, x *Exchange, alone bool) (Reach, error
 		if err != nil {
 			got = multiplex.Reply{Err: err, Ended: w.Err}
 			break
+		}
+		if softWrite { // its deadline is extended while it waits behind other requests, so the node keeps all its time
+			message.Timeout = time.Duration(w.nodeWait(ctx))
 		}
 		if reply, sent := s.Do(ctx, message, w.nodeDeadline(ctx), w); sent {
 			got = reply

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -21,6 +22,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/internal/server/rpc/rpctest"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -124,7 +126,7 @@ func (l *line) cut() {
 func (l *line) put(ctx context.Context, value []byte) (Reach, *kvpb.WriteResponse, error) {
 	w, response := protocol.ToCommand(store.Command{Op: store.Put, Key: "k", Value: value}), &kvpb.WriteResponse{}
 	w.Keyspace = "ks"
-	came, err := l.Conn.exchange(ctx, &Exchange{Request: w, Response: response})
+	came, err := l.Conn.exchange(ctx, &Exchange{Request: w, Response: response, Wait: Wait{Now: time.Now()}})
 	return came, response, err
 }
 
@@ -294,6 +296,56 @@ func TestDeadlineTravelsAndTheAnswerComesWithinIt(t *testing.T) {
 			t.Errorf("%v, %v, %v, the node had %v", came, r, err, left)
 		}
 	})
+}
+
+// clogged is a stream that sends a message only when the test receives its timeout.
+type clogged struct {
+	timeouts chan time.Duration
+	closed   chan struct{}
+}
+
+func (c clogged) Send(batch protocol.Batch) error {
+	select {
+	case c.timeouts <- batch[0].Timeout:
+		return nil
+	case <-c.closed:
+		return io.EOF
+	}
+}
+
+func (c clogged) Receive(*protocol.Frames) error {
+	<-c.closed
+	return io.EOF
+}
+
+func TestTimeInTheQueueShortensOnlyAFixedDeadline(t *testing.T) {
+	const timeout, queued = 2 * time.Second, 1500 * time.Millisecond
+	for soft, want := range map[bool]time.Duration{false: timeout - queued, true: timeout} {
+		onLine(t, func(t *testing.T, l *line) {
+			l.conns.cfg.SoftWaits = func() bool { return true }
+			link := clogged{make(chan time.Duration), make(chan struct{})}
+			stream := multiplex.NewStream(link, multiplex.Options{})
+			l.stream.Store(stream)
+			ctx := deadline.With(t.Context(), time.Now().Add(timeout))
+			if soft {
+				ctx = deadline.Soft(t.Context(), timeout)
+			}
+			defer ctx.Free()
+			var running sync.WaitGroup
+			running.Go(func() { stream.Run(func() {}) })
+			for range 2 {
+				running.Go(func() { _, _, _ = l.put(ctx, nil) }) // nobody answers
+				synctest.Wait()
+			}
+			time.Sleep(queued)
+			<-link.timeouts
+			if got := <-link.timeouts; got != want {
+				t.Errorf("soft: %v; the node gets %v, want %v", soft, got, want)
+			}
+			close(link.closed)
+			running.Wait()
+		})
+	}
 }
 
 // The value is the caller's again when the call returns, however it ended.

@@ -125,7 +125,7 @@ func (o *outbox) take() {
 		if len(o.batch) > 0 && (!o.batches.Load() || size+more > protocol.FullBatch) {
 			break
 		}
-		if !m.deadline.IsZero() {
+		if m.Timeout == 0 && !m.deadline.IsZero() {
 			if now.IsZero() {
 				now = time.Now()
 			}

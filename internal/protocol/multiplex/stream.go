@@ -112,8 +112,9 @@ func NewStream(t Transport, o Options) *Stream {
 func (s *Stream) Ended() bool { return wake.Closed(s.ended) }
 
 // Do sends a request and returns its reply. It returns false, and has not sent it, if the stream
-// had ended before. The other end must answer before until, unless that is zero. If wait is nil,
-// the caller waits as long as its context allows.
+// had ended before. The other end must answer before until, unless that is zero. If m has a Timeout, the
+// other end gets that instead, however long m waits to be sent. If wait is nil, the caller waits as long
+// as its context allows.
 func (s *Stream) Do(ctx context.Context, m protocol.Sealed, until time.Time, wait Wait) (Reply, bool) {
 	if err := ctx.Err(); err != nil {
 		return Reply{Err: context.Cause(ctx), Ended: err}, true
