@@ -49,7 +49,7 @@ type figures struct {
 	Kept    float64 `json:"kept_per_byte"`
 }
 
-// ratios are dialkv's figures divided by the peer's of the same round.
+// ratios are dialkv's figures divided by the peer's.
 type ratios struct {
 	Ops       float64 `json:"throughput_ratio"`
 	P50       float64 `json:"p50_ratio"`
@@ -122,11 +122,8 @@ func compare(ctx context.Context, o options, r row, ours, peer system) (row, err
 	}
 	r.PeerCounts = all[1].countsPerRequest()
 	r.PeerWatchErrors = all[1].watchErrors
-	quotients := make([]figures, len(all[0].runs))
-	for i := range quotients {
-		quotients[i] = all[0].runs[i].over(all[1].runs[i])
-	}
-	r.Against, r.Peer, r.PeerFailures, r.ratios = op.peer.name, medians(all[1].runs), all[1].failures, ratios(medians(quotients))
+	r.Against, r.Peer, r.PeerFailures = op.peer.name, medians(all[1].runs), all[1].failures
+	r.ratios = ratios(r.Ours.over(r.Peer))
 	return r, nil
 }
 
