@@ -250,21 +250,21 @@ func (n *node) Topology() shard.Topology {
 	return t
 }
 
-func (n *node) Keyspace(_ context.Context, id uint64, name string) (shard.Keyspace, error) {
+func (n *node) Keyspace(_ context.Context, id uint64, name string) (*shard.Keyspace, error) {
 	if id == 0 && n.named != nil {
 		n.named()
 	}
 	t := n.Topology()
 	if k, ok := t.KeyspaceByID(id); ok {
-		return k, nil
+		return &k, nil
 	}
 	if k, ok := t.Keyspace(name); ok && id == 0 {
-		return k, nil
+		return &k, nil
 	}
 	if n.catalog != nil {
-		return shard.Keyspace{}, n.catalog(name)
+		return nil, n.catalog(name)
 	}
-	return shard.Keyspace{}, store.NoSuchKeyspace
+	return nil, store.NoSuchKeyspace
 }
 
 func (n *node) Replica(group store.GroupID) (rpc.Replica, bool) { return replica{n, group}, true }

@@ -239,13 +239,13 @@ const maxPageToken = 4 * MaxKey
 
 // Check returns an error for a query that no replica could serve.
 func (q Query) Check() error {
-	if err := q.checkLevel(); err != nil {
+	if err := checkLevel(q.Level, q.Bound); err != nil {
 		return err
 	}
 	if q.CountStep != 0 && !q.Count {
 		return &Error{Code: Invalid, Msg: "the query has a step for a count, and does not count"}
 	}
-	if err := q.checkCandidate(); err != nil {
+	if err := checkCandidate(&q); err != nil {
 		return err
 	}
 	if q.Limit == 0 && !q.Count {
@@ -269,7 +269,7 @@ func (q Query) Check() error {
 	return nil
 }
 
-func (q Query) checkCandidate() error {
+func checkCandidate(q *Query) error {
 	if q.Candidate == "" {
 		return nil
 	}
@@ -283,12 +283,12 @@ func (q Query) checkCandidate() error {
 	return CheckKey(q.Candidate)
 }
 
-func (q Query) checkLevel() error {
-	if !levelNames.has(q.Level) {
-		return &Error{Code: Invalid, Msg: fmt.Sprintf("%v is not known", q.Level), Try: "one of " + strings.Join(LevelNames, ", ")}
+func checkLevel(level Level, bound time.Duration) error {
+	if !levelNames.has(level) {
+		return &Error{Code: Invalid, Msg: fmt.Sprintf("%v is not known", level), Try: "one of " + strings.Join(LevelNames, ", ")}
 	}
-	if (q.Level == Bounded) != (q.Bound != 0) || q.Bound < 0 {
-		return &Error{Code: Invalid, Msg: fmt.Sprintf("level %v with the bound %v: bounded needs a duration above zero, and other levels take none", q.Level, q.Bound)}
+	if (level == Bounded) != (bound != 0) || bound < 0 {
+		return &Error{Code: Invalid, Msg: fmt.Sprintf("level %v with the bound %v: bounded needs a duration above zero, and other levels take none", level, bound)}
 	}
 	return nil
 }

@@ -51,13 +51,16 @@ var LevelNames = []string{"eventual", "bounded", "monotonic", "read-your-writes"
 
 func (l Level) String() string { return levelNames.format(l, "level") }
 
-var levelSynonyms = map[string]Level{"": LevelDefault, "linearizable": Strong, "monotonic-reads": Monotonic}
-
 // ParseLevel parses the name of a level. It also accepts linearizable for strong, and monotonic-reads for
 // monotonic. The empty string is the default level; an unknown name is Invalid.
 func ParseLevel(name string) (Level, error) {
-	if level, ok := levelSynonyms[name]; ok {
-		return level, nil
+	switch name {
+	case "":
+		return LevelDefault, nil
+	case "strong", "linearizable":
+		return Strong, nil
+	case "monotonic-reads":
+		return Monotonic, nil
 	}
 	if level, ok := levelNames.parse(name); ok {
 		return level, nil

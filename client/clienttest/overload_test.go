@@ -185,7 +185,7 @@ const loadKeys = 24
 // evenKeys returns keys that take turns among the groups. Otherwise one leader would get more than its share of the load.
 func evenKeys(groups uint32) (keys []string) {
 	for i := 0; len(keys) < loadKeys; i++ {
-		if key := strconv.Itoa(i); (shard.Keyspace{Groups: groups}).Shard(key) == uint32(len(keys))%max(groups, 1) {
+		if key := strconv.Itoa(i); (&shard.Keyspace{Groups: groups}).Shard(key) == uint32(len(keys))%max(groups, 1) {
 			keys = append(keys, key)
 		}
 	}

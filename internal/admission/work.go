@@ -37,10 +37,7 @@ type Work struct {
 
 // OfWrite returns the work of a write.
 func OfWrite(op store.Op, r *kvpb.WriteRequest) Work {
-	size := len(r.GetValue())
-	if txn := r.GetTxn(); txn != nil {
-		size += txnSize(txn)
-	}
+	size := DataSize(r)
 	switch {
 	case size > Small:
 		return Work{LargeWrite, size}
@@ -54,8 +51,12 @@ func OfWrite(op store.Op, r *kvpb.WriteRequest) Work {
 	return Work{SmallWrite, size + len(r.GetKey())}
 }
 
-// txnSize returns about how many bytes a transaction has in a message.
-func txnSize(t *kvpb.Txn) (size int) {
+// DataSize returns about how many bytes the value or the transaction of a write has in a message.
+func DataSize(r *kvpb.WriteRequest) int {
+	size, t := len(r.GetValue()), r.GetTxn()
+	if t == nil {
+		return size
+	}
 	const overhead = 8 // of a comparison or a step
 	for _, c := range t.GetIf() {
 		size += overhead + len(c.GetKey()) + len(c.GetValue())

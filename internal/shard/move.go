@@ -51,7 +51,7 @@ type Move struct {
 func (m Move) Settled() bool { return len(m.Joining) == 0 && len(m.Leaving) == 0 }
 
 // Move returns the change in progress of a shard.
-func (k Keyspace) Move(shard uint32) Move {
+func (k *Keyspace) Move(shard uint32) Move {
 	if uint64(shard) >= uint64(len(k.Moves)) {
 		return Move{}
 	}
@@ -59,19 +59,19 @@ func (k Keyspace) Move(shard uint32) Move {
 }
 
 // Target returns the members that the shard will have after the change.
-func (k Keyspace) Target(shard uint32) []string {
+func (k *Keyspace) Target(shard uint32) []string {
 	return Without(k.Members(shard), k.Move(shard).Leaving)
 }
 
 // Serving returns the members that are not joining.
-func (k Keyspace) Serving(shard uint32) []string {
+func (k *Keyspace) Serving(shard uint32) []string {
 	return Without(k.Members(shard), k.Move(shard).Joining)
 }
 
 // Listed returns the members that clients are told of. While an ap group replaces a member, both the old
 // and the new one serve for a moment. The old one then takes no writes and is left out, so that the group
 // does not seem to have another number of replicas.
-func (k Keyspace) Listed(shard uint32) []string {
+func (k *Keyspace) Listed(shard uint32) []string {
 	serving := k.Serving(shard)
 	if staying := Without(serving, k.Move(shard).Leaving); k.Mode == store.AP && len(staying) >= k.Replicas {
 		return staying

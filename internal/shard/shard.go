@@ -66,17 +66,17 @@ type Migration struct {
 }
 
 // Origin returns the ID that identifies the keyspace across migrations.
-func (k Keyspace) Origin() uint64 { return cmp.Or(k.OriginID, k.ID) }
+func (k *Keyspace) Origin() uint64 { return cmp.Or(k.OriginID, k.ID) }
 
 // MigratedFrom reports whether k has the data of an earlier keyspace with the same name and the given ID.
-func (k Keyspace) MigratedFrom(id uint64) bool { return k.Origin() <= id && id < k.ID }
+func (k *Keyspace) MigratedFrom(id uint64) bool { return k.Origin() <= id && id < k.ID }
 
 // Shard returns the number of the group that holds the key: the XXH64 (seed 0) of the key's tag, or
 // of the whole key without one, modulo the number of groups. The tag is the text between the first
 // '{' and the next '}', unless that is empty.
 //
 // This is a format on disk: with another hash, stored keys would not be found.
-func (k Keyspace) Shard(key string) uint32 {
+func (k *Keyspace) Shard(key string) uint32 {
 	if k.Groups <= 1 {
 		return 0
 	}
@@ -99,7 +99,7 @@ func tag(key string) string {
 func Tagged(prefix string) bool { return tag(prefix) != prefix }
 
 // Shards returns the numbers of the groups that may hold keys with the prefix. It returns at least one.
-func (k Keyspace) Shards(prefix string) []uint32 {
+func (k *Keyspace) Shards(prefix string) []uint32 {
 	if Tagged(prefix) {
 		return []uint32{k.Shard(prefix)}
 	}
@@ -111,12 +111,12 @@ func (k Keyspace) Shards(prefix string) []uint32 {
 }
 
 // Group returns the id of the group that holds the key.
-func (k Keyspace) Group(key string) store.GroupID {
+func (k *Keyspace) Group(key string) store.GroupID {
 	return store.GroupID{Keyspace: k.ID, Shard: k.Shard(key)}
 }
 
 // Members returns the names of the nodes that hold the shard.
-func (k Keyspace) Members(shard uint32) []string {
+func (k *Keyspace) Members(shard uint32) []string {
 	if uint64(shard) >= uint64(len(k.Placement)) {
 		return nil
 	}
@@ -126,7 +126,7 @@ func (k Keyspace) Members(shard uint32) []string {
 var replicaSetSeed = maphash.MakeSeed()
 
 // ReplicaSet returns a number that is equal for groups with the same members. It is valid only within one process.
-func (k Keyspace) ReplicaSet(shard uint32) (set uint64) {
+func (k *Keyspace) ReplicaSet(shard uint32) (set uint64) {
 	for _, node := range k.Members(shard) {
 		set += maphash.String(replicaSetSeed, node)
 	}

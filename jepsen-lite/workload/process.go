@@ -121,7 +121,8 @@ func (p *process) operate(ctx context.Context) error {
 
 // groupOf returns the group that a direct call names for a key.
 func (p *process) groupOf(space *shard.Keyspace, key string) store.GroupID {
-	return shard.Keyspace{ID: cmp.Or(p.newID, space.ID), Groups: cmp.Or(p.newGroups, space.Groups)}.Group(key)
+	current := shard.Keyspace{ID: cmp.Or(p.newID, space.ID), Groups: cmp.Or(p.newGroups, space.Groups)}
+	return current.Group(key)
 }
 
 // followKeyspace looks up the ID and the groups of a keyspace after a direct call was not served. After an error the next

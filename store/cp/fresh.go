@@ -138,7 +138,10 @@ func (f *freshness) noteProof(ctx context.Context, out *store.ReadIndex) {
 func (f *freshness) setProof(asked *time.Time) {
 	for {
 		at := f.asked.Load()
-		if _, known := proofAge(at, *asked); known && !at.Before(*asked) || f.asked.CompareAndSwap(at, asked) {
+		if at != nil && at.Equal(*asked) { // reads share their read index
+			break
+		}
+		if _, known := proofAge(at, *asked); (known && !at.Before(*asked)) || f.asked.CompareAndSwap(at, asked) {
 			break
 		}
 	}

@@ -52,7 +52,7 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (page store.Page, err
 	var v readView
 	var from token.Page // where a later page begins
 	if q.Page == "" {
-		v, err = r.acquireView(ctx, q, began)
+		v, err = r.acquireView(ctx, &q, began)
 	} else {
 		v, from, err = r.scans.pinnedView(q)
 	}
@@ -146,7 +146,7 @@ func (v *readView) describe(p *store.Proof, began time.Time) {
 
 // acquireView waits for a view that the level of q allows and that covers q.After. The caller must
 // close it.
-func (r *Replica) acquireView(ctx context.Context, q store.Query, began time.Time) (v readView, err error) {
+func (r *Replica) acquireView(ctx context.Context, q *store.Query, began time.Time) (v readView, err error) {
 	level := q.Level.Or(store.CP)
 	// The proof is loaded before the view, because a later proof may belong to a later view.
 	v = readView{asked: level, served: level, provedAt: r.fresh.proof()}
@@ -167,23 +167,26 @@ func (r *Replica) acquireView(ctx context.Context, q store.Query, began time.Tim
 	// Every replica may serve a strong read, whoever leads, if it has applied the log up to an
 	// index that was confirmed after the read began.
 	var index uint64
+	var span *tracing.Origin
 	var applied string // event for the trace
 	if needsIndex {
 		v.waitedFor, applied = "read index", "applied up to the read index"
 		confirmed, err := r.sharedReadIndex(ctx, q.Batch)
 		if err != nil {
-			return v, r.indexError(ctx, q, began, err)
+			return v, r.indexError(ctx, *q, began, err)
 		}
 		index, v.provedAt = confirmed.Index, &confirmed.AskedAt
-		if span := tracing.From(ctx); span != nil {
+		span = tracing.From(ctx)
+		if span != nil {
 			span.Note("read index confirmed", tracing.Index.Int64(int64(index)))
 		}
 	} else if after.revision > 0 {
 		v.waitedFor, applied = "session", "applied what the session has seen"
+		span = tracing.From(ctx)
 	}
 	v.View, err = r.machine.Wait(ctx, func(v *kvstate.View) bool { return (v.Index >= index || mutant.M3) && after.reachedBy(v) })
 	if err != nil {
-		return v, r.applyError(ctx, q, began, index, after, err)
+		return v, r.applyError(ctx, *q, began, index, after, err)
 	}
 	if needsIndex {
 		r.fresh.setProof(v.provedAt)
@@ -191,7 +194,7 @@ func (r *Replica) acquireView(ctx context.Context, q store.Query, began time.Tim
 
 	if v.waitedFor != "" {
 		v.waited = time.Since(began)
-		tracing.From(ctx).Note(applied)
+		span.Note(applied)
 	}
 	if err := after.check(v.View); err != nil {
 		v.Close()

@@ -23,7 +23,7 @@ func (r *Replica) Save(ctx context.Context, from Origin, out io.Writer) error {
 	if err := r.enter(ctx); err != nil {
 		return r.opError(err, "snapshot")
 	}
-	v, err := r.acquireView(ctx, store.Query{Level: store.Strong}, time.Now())
+	v, err := r.acquireView(ctx, &store.Query{Level: store.Strong}, time.Now())
 	if err != nil {
 		r.machine.Leave()
 		return r.opError(err, "snapshot")

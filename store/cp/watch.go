@@ -47,7 +47,7 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (store.Changes,
 	}
 	defer r.machine.Leave()
 	// A replica without connections receives no changes. This must not look as if there were none.
-	v, err := r.acquireView(ctx, store.Query{Level: store.Bounded, Bound: r.fresh.watchLimit(), After: q.After}, time.Now())
+	v, err := r.acquireView(ctx, &store.Query{Level: store.Bounded, Bound: r.fresh.watchLimit(), After: q.After}, time.Now())
 	if errors.Is(err, store.TooStale) {
 		return nil, r.fresh.noProof()
 	}
@@ -58,7 +58,7 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (store.Changes,
 		// This replica may lag. Only a strong read shows whether the group has reached the
 		// revision.
 		v.Close()
-		if v, err = r.acquireView(ctx, store.Query{Level: store.Strong, After: q.After}, time.Now()); err != nil {
+		if v, err = r.acquireView(ctx, &store.Query{Level: store.Strong, After: q.After}, time.Now()); err != nil {
 			return nil, err
 		}
 	}

@@ -348,7 +348,7 @@ func (r *Replica) withRevision(ctx context.Context, revision uint64, unborn erro
 		if err := r.group.CheckLeader(ctx); err != nil {
 			return err
 		}
-		latest, err := r.acquireView(ctx, store.Query{Level: store.Strong}, time.Now()) // a new leader may lag
+		latest, err := r.acquireView(ctx, &store.Query{Level: store.Strong}, time.Now()) // a new leader may lag
 		if err != nil {
 			return err
 		}

@@ -78,7 +78,8 @@ func (k *Call) askMember(ctx context.Context, slot *admission.Ticket) (_ failure
 	k.permit.Class = need.Class
 	k.permit.Began = k.began
 	k.permit.Get = k.isLocalGet()
-	k.noMajority = need.Class&health.Majority != 0 && k.permit.Node.Standing(&need, k.began).Rank == health.Unable
+	rank, _, _ := k.permit.Node.Assess(&need, k.began)
+	k.noMajority = need.Class&health.Majority != 0 && rank == health.Unable
 
 	traced, span := k.traceAttempt(ctx)
 	err := k.askWithEvidence(traced, &need)

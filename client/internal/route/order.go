@@ -44,8 +44,8 @@ const (
 
 // surveyDue reports whether the caller must survey the nodes now.
 func (r *Router) surveyDue(now time.Time) bool {
-	age, next := int64(now.Sub(r.born)), r.surveyed.Load()
-	return age >= next && r.surveyed.CompareAndSwap(next, age+int64(surveyEvery))
+	due := r.nextSurvey.Load()
+	return !now.Before(*due) && r.nextSurvey.CompareAndSwap(due, new(now.Add(surveyEvery)))
 }
 
 // toSurvey returns the nodes that a survey asks. In a large cluster they begin at the client's offset, so

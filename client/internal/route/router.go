@@ -35,8 +35,7 @@ type Router struct {
 	cfg    Config
 	offset int // where this client begins among seeds and nodes to survey, so that clients spread
 
-	born     time.Time
-	surveyed atomic.Int64 // when to survey the nodes next, in nanoseconds after that
+	nextSurvey atomic.Pointer[time.Time]
 
 	topology atomic.Pointer[shard.Topology] // never nil; replaced under mu
 
@@ -69,10 +68,10 @@ type Compartment struct {
 // New returns a router that knows no node yet.
 func New(cfg Config) *Router {
 	r := &Router{
-		cfg: cfg, offset: rand.IntN(1 << 20), born: time.Now(),
+		cfg: cfg, offset: rand.IntN(1 << 20),
 		leaders: make(map[store.GroupID]string), nodes: make(map[string]*nodeState), searches: make(map[store.GroupID]search),
 	}
-	r.surveyed.Store(int64(firstSurvey))
+	r.nextSurvey.Store(new(time.Now().Add(firstSurvey)))
 	r.topology.Store(new(shard.Topology))
 	return r
 }

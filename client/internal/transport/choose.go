@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -109,7 +107,7 @@ func classify(x *Exchange, others int64, hasBulk func() bool) (k kind, unary boo
 		return size > max(minSmall, stall.Large>>others) || (size > admission.Small && hasBulk())
 	}
 	if write, ok := x.Request.(*kvpb.WriteRequest); ok {
-		switch size := len(write.GetValue()) + proto.Size(write.GetTxn()); {
+		switch size := admission.DataSize(write); {
 		case isLarge(size) || admission.HasGets(write.GetTxn()):
 			return large, size > maxShared
 		case write.GetOp() == kvpb.Op_OP_KEEP_ALIVE:

@@ -48,8 +48,8 @@ func (n *trivial) Peer(store.GroupID) (rpc.PeerReplica, bool) { return nil, fals
 func (n *trivial) Sessions() rpc.Sessions                     { return unsigned{} }
 func (n *trivial) Status() store.Status                       { return store.Status{} }
 func (n *trivial) Run(ctx context.Context) error              { return nil }
-func (n *trivial) Keyspace(context.Context, uint64, string) (shard.Keyspace, error) {
-	return n.topology.Keyspaces[0], nil
+func (n *trivial) Keyspace(context.Context, uint64, string) (*shard.Keyspace, error) {
+	return &n.topology.Keyspaces[0], nil
 }
 
 func (n *trivial) Watch(context.Context, store.WatchQuery) (store.Changes, error) {

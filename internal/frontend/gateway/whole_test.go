@@ -42,8 +42,8 @@ func (n *node) Topology() shard.Topology {
 	}
 }
 
-func (n *node) Keyspace(context.Context, uint64, string) (shard.Keyspace, error) {
-	return n.Topology().Keyspaces[0], nil
+func (n *node) Keyspace(context.Context, uint64, string) (*shard.Keyspace, error) {
+	return &n.Topology().Keyspaces[0], nil
 }
 
 func (n *node) Replica(group store.GroupID) (rpc.Replica, bool) {

@@ -65,7 +65,12 @@ func AppendBytes[T ~string | ~[]byte](b []byte, f Field, v T) []byte {
 //
 //go:noinline
 func AppendElement[T ~string | ~[]byte](b []byte, f Field, v T) []byte {
-	b = binary.AppendUvarint(appendTag(b, f, protowire.BytesType), uint64(len(v)))
+	tag, size := protowire.EncodeTag(f, protowire.BytesType), uint64(len(v))
+	if tag|size < 0x80 { // both have one byte
+		b = append(b, byte(tag), byte(size))
+	} else {
+		b = binary.AppendUvarint(binary.AppendUvarint(b, tag), size)
+	}
 	return append(b, v...)
 }
 
@@ -139,6 +144,10 @@ func (r *Reader) Uint(f Field) uint64 {
 }
 
 func (r *Reader) varint() uint64 {
+	if b, at := r.b, r.at; at < len(b) && b[at] < 0x80 { // the value has one byte
+		r.moveTo(at + 1)
+		return uint64(b[at])
+	}
 	v, n := protowire.ConsumeVarint(r.b[r.at:])
 	if n < 0 {
 		r.fail()
@@ -176,18 +185,18 @@ func (r *Reader) Bytes(f Field) []byte {
 }
 
 func (r *Reader) bytes() []byte {
-	b := r.b[r.at:]
-	if len(b) > 0 && b[0] < 0x80 && int(b[0]) < len(b) { // the length has one byte
-		end := 1 + int(b[0])
-		r.moveTo(r.at + end)
-		return b[1:end:end]
+	b, at := r.b, r.at
+	if at < len(b) && b[at] < 0x80 && at+int(b[at]) < len(b) { // the length has one byte
+		end := at + 1 + int(b[at])
+		r.moveTo(end)
+		return b[at+1 : end : end]
 	}
-	v, n := protowire.ConsumeBytes(b)
+	v, n := protowire.ConsumeBytes(b[at:])
 	if n < 0 {
 		r.fail()
 		return nil
 	}
-	r.moveTo(r.at + n)
+	r.moveTo(at + n)
 	return v[:len(v):len(v)]
 }
 

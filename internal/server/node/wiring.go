@@ -215,7 +215,7 @@ func (n *Node) Topology() shard.Topology {
 }
 
 // Keyspace returns a keyspace by its ID or name.
-func (n *Node) Keyspace(ctx context.Context, id uint64, name string) (shard.Keyspace, error) {
+func (n *Node) Keyspace(ctx context.Context, id uint64, name string) (*shard.Keyspace, error) {
 	return n.topology.Keyspace(ctx, id, name)
 }
 

@@ -230,7 +230,7 @@ func (s *kv) Topology(ctx context.Context, r *kvpb.TopologyRequest) (*kvpb.Topol
 	ctx, cancel := protocol.ToAnswer(ctx)
 	defer cancel()
 	var err error
-	var asked shard.Keyspace
+	var asked *shard.Keyspace
 	if r.GetKeyspace() != "" {
 		asked, err = s.node.Keyspace(ctx, 0, r.GetKeyspace())
 	}
@@ -238,9 +238,9 @@ func (s *kv) Topology(ctx context.Context, r *kvpb.TopologyRequest) (*kvpb.Topol
 	if topology.Cluster == "" {
 		return nil, &store.Error{Code: store.Unavailable, Node: topology.Node, Msg: "this node belongs to no cluster yet"}
 	}
-	if _, ok := topology.KeyspaceByID(asked.ID); asked.ID != 0 && !ok {
+	if asked != nil && asked.ID != 0 && !slices.ContainsFunc(topology.Keyspaces, func(k shard.Keyspace) bool { return k.ID == asked.ID }) {
 		others := slices.DeleteFunc(slices.Clone(topology.Keyspaces), func(k shard.Keyspace) bool { return k.Name == asked.Name })
-		topology.Keyspaces = append(others, asked) // replaces the keyspace that had the name before
+		topology.Keyspaces = append(others, *asked) // replaces the keyspace that had the name before
 	}
 	response := protocol.ToTopologyUpdate(topology, r.GetKnown())
 	response.Error = (&place{topology: topology}).explain("topology", r.GetKeyspace(), err)

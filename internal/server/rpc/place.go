@@ -65,7 +65,11 @@ func (s *kv) find(ctx context.Context, p *place, r request, key string) (err err
 	if err := cmp.Or(p.session.Check(p.topology.Cluster, p.topology.Epoch), s.node.Sessions().CheckMark(p.session.Spilled().Mark)); err != nil {
 		return err
 	}
-	if p.keyspace, err = s.node.Keyspace(ctx, r.GetKeyspaceId(), r.GetKeyspace()); err != nil {
+	keyspace, err := s.node.Keyspace(ctx, r.GetKeyspaceId(), r.GetKeyspace())
+	if keyspace != nil {
+		p.keyspace = *keyspace
+	}
+	if err != nil {
 		return err
 	}
 	p.group = store.GroupID{Keyspace: p.keyspace.ID, Shard: r.GetShard()}

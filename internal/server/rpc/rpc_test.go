@@ -72,14 +72,14 @@ func (f *fake) ServeCall(ctx context.Context, from string, payload []byte) ([]by
 	return append([]byte(from+" said "), payload...), f.err
 }
 
-func (f *fake) Keyspace(_ context.Context, id uint64, name string) (shard.Keyspace, error) {
+func (f *fake) Keyspace(_ context.Context, id uint64, name string) (*shard.Keyspace, error) {
 	switch {
 	case id == 7 || id == 0 && name == "ks":
-		return f.topology.Keyspaces[0], nil
+		return &f.topology.Keyspaces[0], nil
 	case name == "new":
-		return shard.Keyspace{ID: 8, Name: "new", Mode: store.CP}, nil
+		return &shard.Keyspace{ID: 8, Name: "new", Mode: store.CP}, nil
 	}
-	return shard.Keyspace{}, store.NoSuchKeyspace
+	return nil, store.NoSuchKeyspace
 }
 
 type replica struct{ *fake }

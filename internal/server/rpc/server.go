@@ -45,8 +45,9 @@ type Node interface {
 	Topology() shard.Topology
 	// Keyspace returns the keyspace with the ID or, if that is 0, with the name. It returns
 	// NoSuchKeyspace only if a majority of the catalog has confirmed that, and Unavailable
-	// otherwise. It waits while a migration has paused the keyspace.
-	Keyspace(ctx context.Context, id uint64, name string) (shard.Keyspace, error)
+	// otherwise. It waits while a migration has paused the keyspace. The result is shared and
+	// must not be changed. After an error it may be nil.
+	Keyspace(ctx context.Context, id uint64, name string) (*shard.Keyspace, error)
 	// Replica returns the node's replica of the group, if there is one.
 	Replica(group store.GroupID) (Replica, bool)
 	// Peer returns the same replica, for requests of other replicas.

@@ -155,8 +155,10 @@ func (h *Host) Reconcile(ctx context.Context, t shard.Topology) error {
 		}
 	}
 	for id, run := range h.list() {
-		run.recovering.Store(wanted[id].Move(id.Shard).Recovering)
-		run.pacer.active.Store(movesForBalance(t, wanted[id].Move(id.Shard), h.cfg.Node))
+		keyspace := wanted[id]
+		move := keyspace.Move(id.Shard)
+		run.recovering.Store(move.Recovering)
+		run.pacer.active.Store(movesForBalance(t, move, h.cfg.Node))
 	}
 	return nil
 }
@@ -205,7 +207,10 @@ func PlacedOn(t shard.Topology, node string) map[store.GroupID]shard.Keyspace {
 // first, so that each group's first member tends to be the one who campaigns first,
 // and leaders are spread from the beginning.
 func openingOrder(ids []store.GroupID, in map[store.GroupID]shard.Keyspace, node string) []store.GroupID {
-	rank := func(id store.GroupID) int { return min(slices.Index(in[id].Members(id.Shard), node), 1) }
+	rank := func(id store.GroupID) int {
+		keyspace := in[id]
+		return min(slices.Index(keyspace.Members(id.Shard), node), 1)
+	}
 	slices.SortFunc(ids, func(a, b store.GroupID) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), CompareIDs(a, b)) })
 	return ids
 }

@@ -52,20 +52,21 @@ func New(cfg Config) *View {
 func (v *View) Get() shard.Topology { return *v.current.Load() }
 
 // Keyspace returns a keyspace by its ID or name, and waits while a migration has paused it. Only nodes may use the catalog's own.
-func (v *View) Keyspace(ctx context.Context, id uint64, name string) (shard.Keyspace, error) {
+func (v *View) Keyspace(ctx context.Context, id uint64, name string) (*shard.Keyspace, error) {
 	if id != store.CatalogKeyspace && name != store.CatalogName {
 		if k := v.cfg.Catalog.Known(id); k != nil && !k.Paused && k.Migration == nil { // nearly every request
-			return *k, nil
+			return k, nil
 		}
-		return v.awaitUnpaused(ctx, id, name)
+		k, err := v.awaitUnpaused(ctx, id, name)
+		return &k, err
 	}
 	if p, ok := peer.FromContext(ctx); ok && p.Addr.String() == link.Client {
-		return shard.Keyspace{}, &store.Error{
+		return nil, &store.Error{
 			Code: store.Denied, Keyspace: store.CatalogName, Msg: "the catalog's keyspace is for nodes",
 			Try: hint.ListKeyspaces.Try(),
 		}
 	}
-	return v.System(), nil
+	return new(v.System()), nil
 }
 
 // awaitUnpaused returns a keyspace once it is not paused. After a switch, Get also has the new keyspace by then.
