@@ -5,10 +5,8 @@ import (
 	"sync"
 
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 )
-
-// largeCommand is the size from which a command may take longer to replicate than its client waits for one attempt.
-const largeCommand = 16 << 10
 
 // largeWrites holds the large commands that are being replicated, by their request numbers. A retry waits for the
 // result of the first attempt. The state machine would apply only one of them, but a narrow link would carry both.
@@ -29,7 +27,7 @@ type largeWrite struct {
 
 // largeRequest returns the ID of a command. It returns false unless the command is large and may be retried.
 func largeRequest(c *pending) (requestID, bool) {
-	return requestID{c.command.Owner, c.command.Session, c.command.Number}, c.size >= largeCommand && c.command.Session != 0
+	return requestID{c.command.Owner, c.command.Session, c.command.Number}, c.size >= stall.Large && c.command.Session != 0
 }
 
 // begin must be called when a command is proposed, and end when it has a result.

@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/server/rpc/internal/meter"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -22,7 +23,7 @@ import (
 const joinWait = 500 * time.Millisecond
 
 // feedMessage is the size of the changes in one message, unless a single one is larger. It takes a second at 256 kbit/s.
-const feedMessage = 32 << 10
+const feedMessage = 2 * stall.Large
 
 type feedStream = grpc.BidiStreamingServer[kvpb.FeedRequest, kvpb.FeedResponse]
 
