@@ -14,8 +14,8 @@ import (
 //	a bulkhead's wait   100 ms, after which the call looks for another node
 //	a backoff           10 ms to 1 s, and at most half of the time that is left
 //
-// So one silent node costs a call at most half of its time. The node gets a deadline one round trip before the end of
-// the client's wait, so that its rejection arrives in time.
+// So one silent node costs a call that can move to another at most half of its time. The node gets a deadline one
+// round trip before the end of the client's wait, so that its rejection arrives in time.
 const (
 	minWait = health.MinWait // a node that was given less is not blamed for its silence
 	maxWait = health.MaxWait
