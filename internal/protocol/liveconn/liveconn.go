@@ -81,6 +81,9 @@ type watch struct {
 	timer *time.Timer
 	// wroteAt is the time of the first write after the last byte that has arrived. It is zero if there was none.
 	wroteAt time.Time
+	// limit is the longest silence that has been allowed since wroteAt. It never shrinks during a wait, although a
+	// short pause of another connection replaces the grace once that has run down.
+	limit time.Duration
 
 	timerSet, pinged, getsReceipts, expired bool
 }
@@ -268,7 +271,7 @@ func (c *Conn) expectResponse() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if w.wroteAt.IsZero() {
-		w.wroteAt = time.Now()
+		w.wroteAt, w.limit = time.Now(), 0
 	}
 	if !w.timerSet {
 		w.timerSet = true
@@ -282,7 +285,8 @@ func (c *Conn) check() {
 	defer c.mu.Unlock()
 	w := c.watch
 	// The peer's other connections share the link and its pauses, but their progress does not keep this one open.
-	waited, limit := time.Since(w.wroteAt), pingAfter+c.transfers.Limit(w.wroteAt, stall.Timeout)
+	w.limit = max(w.limit, c.transfers.Limit(w.wroteAt, stall.Timeout))
+	waited, limit := time.Since(w.wroteAt), pingAfter+w.limit
 	if !w.getsReceipts {
 		limit += c.in.blindWait
 	}

@@ -112,6 +112,7 @@ func TestEarlierPausesDelayTheCloseOnlyForAWhile(t *testing.T) {
 		"soon":                  {idle: 10 * s, closedAfter: 8*s + s/2},
 		"later":                 {idle: stall.MaxGrace, closedAfter: 3*s + s/2},
 		"beside a live sibling": {idle: stall.MaxGrace, sibling: true, closedAfter: 4*s + s/2},
+		"at once, with sibling": {sibling: true, closedAfter: 18*s + s/2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
