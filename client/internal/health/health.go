@@ -77,7 +77,7 @@ func (n *Node) mayBeBack(now time.Time) bool {
 	return !n.silentAt.IsZero() && !now.Before(n.missed.until)
 }
 
-// Permit is the right to make one attempt, in one state of the circuit. The holder must call Done.
+// Permit is the right to make one attempt, in one state of the circuit. The holder must call Served or Done.
 type Permit struct {
 	Node    *Node // nil: nothing is noted
 	Probe   bool  // the attempt decides about a half-open circuit

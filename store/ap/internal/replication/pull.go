@@ -383,7 +383,7 @@ func (p *puller) acknowledge() error {
 	}
 }
 
-// checkQueue returns how long the answer to a probe has been waiting behind a transfer that still advances, or 0.
+// checkQueue returns how long the answer to a probe has been waiting behind a transfer that has not stalled, or 0.
 // Such a wait counts as receiving.
 func (p *puller) checkQueue() time.Duration {
 	asked, ok := p.probes.oldest()

@@ -2,6 +2,7 @@ package raftnet
 
 import (
 	"bytes"
+	"io"
 	"slices"
 	"testing"
 	"time"
@@ -116,6 +117,35 @@ func TestSilenceExcludesOnlyTheWaitBehindATransfer(t *testing.T) {
 			if got := m.Silence("n2", heard); got != tt.want {
 				t.Errorf("%s: got %v, want %v", name, got, tt.want)
 			}
+		})
+	}
+}
+
+func TestSnapshotSurvivesThePausesThatItsReceiverAllows(t *testing.T) {
+	for pause, fails := range map[time.Duration]bool{maxSilence - time.Second: false, maxSilence + time.Second: true} {
+		onTwoNodes(t, func(t *testing.T, n *twoNodes) {
+			sender := n.open(0, func(rpc raft.RPC) (raft.RPCResponse, bool) {
+				_, err := io.Copy(io.Discard, rpc.Reader)
+				return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{Success: true}, Error: err}, true
+			})
+			setLink := func(action link.Action) {
+				if err := n.network.Rules().Set([]link.Rule{{From: "n1", To: "n2", Bandwidth: 32_000, Action: action}}); err != nil {
+					t.Error(err)
+				}
+			}
+			setLink(link.Pass)
+			time.AfterFunc(5*time.Second, func() { setLink(link.Hole) })
+			time.AfterFunc(5*time.Second+pause, func() { setLink(link.Pass) })
+
+			data := make([]byte, 1<<20)
+			args := &raft.InstallSnapshotRequest{Term: 1, Size: int64(len(data))}
+			_, err := sender.sendSnapshot("n2", "n2", args, new(raft.InstallSnapshotResponse), bytes.NewReader(data))
+
+			if (err != nil) != fails {
+				t.Errorf("a pause of %v: got %v", pause, err)
+			}
+			<-time.After(pause)
+			n.setLink(2*oneWay, link.Reset)
 		})
 	}
 }

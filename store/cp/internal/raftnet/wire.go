@@ -206,7 +206,10 @@ func (n *network) closeIdle() {
 // exchange sends a request over c and receives its response.
 func (n *network) exchange(c *peerConn, r request) error {
 	limit, reported := n.mux.silenceLimit(c.member, r.size), n.mux.reportsProgress()
-	if r.snapshot != nil && !reported {
+	switch {
+	case r.snapshot != nil && reported:
+		limit = max(limit, maxSilence) // a snapshot is costly to repeat, so its sender waits as long as its receiver
+	case r.snapshot != nil:
 		limit += installTime
 	}
 	if r.size <= stall.Large || !reported {
