@@ -25,7 +25,8 @@
 //   - An ap replica uses the evidence of liveconn to keep a stream, and to say in its acknowledgements that writes are
 //     arriving. A write waits for [Timeout] after the last such acknowledgement.
 //   - Package raftnet counts the bytes of a request at the receiver, and the receiver's reports at the sender. They
-//     wait for 4 s and 2 s, because an election or a commit may depend on it. For a snapshot both wait for 4 s.
+//     wait for 4 s and 2 s, because an election or a commit may depend on it. Once a snapshot has advanced, both
+//     wait for 4 s.
 //   - Package budget counts each [Large] bytes that a client transfers. It notes no pauses, so that a client cannot keep
 //     scarce memory by pausing.
 package stall

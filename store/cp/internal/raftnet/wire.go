@@ -206,10 +206,7 @@ func (n *network) closeIdle() {
 // exchange sends a request over c and receives its response.
 func (n *network) exchange(c *peerConn, r request) error {
 	limit, reported := n.mux.silenceLimit(c.member, r.size), n.mux.reportsProgress()
-	switch {
-	case r.snapshot != nil && reported:
-		limit = max(limit, maxSilence) // a snapshot is costly to repeat, so its sender waits as long as its receiver
-	case r.snapshot != nil:
+	if r.snapshot != nil && !reported {
 		limit += installTime
 	}
 	if r.size <= stall.Large || !reported {
@@ -257,6 +254,9 @@ func (n *network) awaitResponse(c *peerConn, r request, limit time.Duration) err
 			return c.receive(r.resp)
 		}
 		progress.Continue(began, reportPeriod)
+		if r.snapshot != nil { // one that has advanced is costly to repeat, so its sender waits as long as its receiver
+			limit = max(limit, maxSilence)
+		}
 		n.mux.noteSlow(c.member, time.Since(began))
 		if report(next) == arriving {
 			n.mux.noteTransfer(c.member)
