@@ -71,12 +71,17 @@ func (o *outbox) sendBatch() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.broken = broken
-	if o.drained != nil && (broken || o.bytes <= o.limit()) {
+	o.signalRoom()
+	o.sending = broken || len(o.queue) > 0
+	return o.sending && !broken
+}
+
+// signalRoom wakes the requests that wait, unless the outbox is still full. It must be called with mu held.
+func (o *outbox) signalRoom() {
+	if o.drained != nil && (o.broken || o.bytes <= o.limit()) {
 		close(o.drained)
 		o.drained = nil
 	}
-	o.sending = broken || len(o.queue) > 0
-	return o.sending && !broken
 }
 
 // count adds to the unsent bytes. The account gets them in steps of budget.Small, so that few small answers
@@ -136,6 +141,7 @@ func (o *outbox) take() {
 		m.queued = false
 	}
 	o.queue = slices.Delete(o.queue, 0, len(o.batch))
+	o.signalRoom() // sending may block, and new requests would pass those that wait
 }
 
 // withdraw returns false if the message has left the queue. It must be called with mu held.
