@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
-
-	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
 // quietPeriod is the longest time for which a channel of Quiet stays open. It is below Poll, so that a wait may begin
@@ -20,8 +18,8 @@ type shared struct {
 
 // period ends after quietPeriod, with the shared context, or when one of its children is ended.
 type period struct {
-	done <-chan struct{}
-	end  context.CancelFunc
+	context.Context
+	end context.CancelFunc
 }
 
 // Share returns a context that lets Quiet work on the Contexts that are derived from it. The parent must be
@@ -44,7 +42,7 @@ func Quiet(ctx context.Context) <-chan struct{} {
 			return closed
 		}
 	}
-	return p.done
+	return p.Done()
 }
 
 var closed = func() chan struct{} {
@@ -57,11 +55,11 @@ var closed = func() chan struct{} {
 func (s *shared) period() *period {
 	for {
 		last := s.current.Load()
-		if last != nil && !wake.Closed(last.done) {
+		if last != nil && last.Err() == nil {
 			return last
 		}
 		ctx, cancel := context.WithTimeout(s.Context, quietPeriod)
-		next := &period{ctx.Done(), cancel}
+		next := &period{ctx, cancel}
 		if s.current.CompareAndSwap(last, next) {
 			return next
 		}
