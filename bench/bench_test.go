@@ -342,7 +342,7 @@ func TestFlagsRefuse(t *testing.T) {
 func TestMarkdownTable(t *testing.T) {
 	r := row{
 		Op: "eventual", Clients: 64, Value: 16 << 10, Keys: 1_000_000, Against: "Redis",
-		Ours: figures{21400, 2.56, 10, 47, 40, 2.5, 0}, Peer: figures{10700, 5.12, 10, 94, 10, 5, 0}, ratios: ratios{2, 0.5, 1, 0.5, 4, 0.5, 0},
+		Ours: figures{21400, 2.56, 10, 2.35, 40, 2.5, 0}, Peer: figures{10700, 5.12, 10, 4.7, 10, 5, 0}, ratios: ratios{2, 0.5, 1, 0.5, 4, 0.5, 0},
 		Counts: &counts{1, 0.25, 0.5},
 	}
 	var b bytes.Buffer
@@ -350,7 +350,7 @@ func TestMarkdownTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := "| ap eventual get, 16 KiB values, 1 000 000 keys | Redis GET | 64 | 2.00 × (21 400 : 10 700) | " +
-		"0.50 × (2.56 : 5.12) | 1.00 × (10.00 : 10.00) | 0.50 × (47 : 94) | 4.00 × (40 : 10) | 0.50 × (2.50 : 5.00) |  | 1.00 | 0.25 | 0.50 |\n"
+		"0.50 × (2.56 : 5.12) | 1.00 × (10.00 : 10.00) | 0.50 × (2.35 : 4.70) | 4.00 × (40 : 10) | 0.50 × (2.50 : 5.00) |  | 1.00 | 0.25 | 0.50 |\n"
 	if !strings.HasSuffix(b.String(), want) {
 		t.Errorf("got\n%swant\n%s", b.String(), want)
 	}

@@ -111,6 +111,9 @@ func cells(rows []row) [][]string {
 	table := [][]string{{"dialkv", "peer", "clients", "requests/s", "p50, ms", "p99, ms", "server CPU, µs", "client CPU, µs", "bytes written", "bytes kept", "reads", "entries", "syncs"}}
 	for _, r := range rows {
 		cell := func(ratio, ours, peer float64, digits int) string {
+			if ours < 10 { // otherwise the rounded figures would have another quotient
+				digits = 2
+			}
 			switch {
 			case ours == 0:
 				return ""
