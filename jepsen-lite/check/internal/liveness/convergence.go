@@ -70,6 +70,11 @@ func (c *checker) availableTo(p *period, g *group, node string, w *history.Op) t
 	since := never
 	if g.cp && p.reachesLeader(node, g) {
 		since = w.Stop
+		for leader, until := range g.ledUntil { // one that is out of reach may lead while its small writes pass a wrong MTU
+			if !p.linked(node, leader) {
+				since = max(since, until)
+			}
+		}
 	} else if !g.cp && slices.Contains(g.serving, node) {
 		for _, other := range connected([]string{node}, g.serving, p.linked) {
 			since = min(since, c.heldAt(p, other, w))

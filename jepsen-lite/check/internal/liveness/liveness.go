@@ -118,10 +118,15 @@ func (c *checker) steady(op *history.Op) (*period, *group) {
 }
 
 // findLeaders narrows the possible leaders of each cp group to those that have served its writes after the grace
-// period, if any has.
+// period, if any has. It also notes until when each member has led.
 func (c *checker) findLeaders() {
 	leaders := map[*group][]string{}
 	for _, op := range c.calls {
+		for _, p := range c.periods {
+			if g := p.groups[groupOf(op)]; g != nil && g.cp && op.Write() && op.OK() && op.Start >= p.T && op.Stop < p.end {
+				g.ledUntil[op.ServedBy] = max(g.ledUntil[op.ServedBy], op.Stop)
+			}
+		}
 		if _, g := c.steady(op); g != nil && g.cp && op.Write() && op.OK() && !slices.Contains(leaders[g], op.ServedBy) {
 			leaders[g] = append(leaders[g], op.ServedBy)
 		}

@@ -121,6 +121,19 @@ func TestWritesReachReplicas(t *testing.T) {
 	})
 }
 
+func TestCPReplicaWaitsOnlyWhileALeaderIsOutOfReach(t *testing.T) {
+	const (
+		first  = "0 network cut=n1>n2 stalling=n2|n3; 1 put in=B mode=cp by=n2; 2 replica mode=cp at=n3"
+		second = "; 4 put in=B mode=cp key=b by="
+		rest   = "; 5 replica mode=cp at=n3 key=b; 6 put in=B mode=cp key=c by=n3; 7 replica mode=cp at=n3 key=c" +
+			"; 7 replica mode=cp at=n1 key=b; 7 replica mode=cp at=n1 key=c"
+	)
+	checkPairs(t, "the replica at n1 did not show it", map[string]string{
+		"the old leader still serves": first + second + "{n3/n2}" + rest + "; 10 replica mode=cp at=n1",
+		"the grace period after it":   first + second + "n2" + rest + "; {11.2/11} replica mode=cp at=n1",
+	})
+}
+
 func TestWritesReachWatchesAndMirrors(t *testing.T) {
 	const (
 		written   = "; 10 put in=B by=n2; 11 replica at=n1; 11 replica at=n2; 11 replica at=n3"

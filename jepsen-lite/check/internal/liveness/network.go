@@ -42,6 +42,8 @@ type group struct {
 	majorities [][]string
 	// leaders has the members that may lead a cp group.
 	leaders []string
+	// ledUntil has the time of the last cp write that each member has served within the period.
+	ledUntil map[string]time.Duration
 }
 
 // periodsOf returns the periods of the liveness phase.
@@ -70,7 +72,7 @@ func periodsOf(h *history.History) (periods []*period) {
 // period, or nil.
 func (p *period) newGroup(k history.Placement, shard int, catalog, before *group) *group {
 	members := k.Members[shard]
-	g := &group{cp: k.Mode == "cp", members: members, running: filter(members, p.up), since: p.T}
+	g := &group{cp: k.Mode == "cp", members: members, running: filter(members, p.up), since: p.T, ledUntil: map[string]time.Duration{}}
 	unaffected := filter(g.running, func(node string) bool {
 		return !slices.Contains(p.Started, node) && (before == nil || slices.Contains(before.voting, node))
 	})
