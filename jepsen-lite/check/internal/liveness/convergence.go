@@ -70,7 +70,9 @@ func (c *checker) availableTo(p *period, g *group, node string, w *history.Op) t
 	since := never
 	if g.cp && p.reachesLeader(node, g) {
 		since = w.Stop
-		for leader, until := range g.ledUntil { // one that is out of reach may lead while its small writes pass a wrong MTU
+		// The node cannot get the write while it is cut off from an earlier leader. Such a leader may last for a long time
+		// if it can commit small writes over a link with a wrong MTU.
+		for leader, until := range g.ledUntil {
 			if !p.linked(node, leader) {
 				since = max(since, until)
 			}

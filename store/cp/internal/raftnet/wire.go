@@ -254,7 +254,8 @@ func (n *network) awaitResponse(c *peerConn, r request, limit time.Duration) err
 			return c.receive(r.resp)
 		}
 		progress.Continue(began, reportPeriod)
-		if r.snapshot != nil { // one that has advanced is costly to repeat, so its sender waits as long as its receiver
+		// A partly sent snapshot is costly to repeat, so the sender tolerates the same pauses as the receiver.
+		if r.snapshot != nil {
 			limit = max(limit, maxSilence)
 		}
 		n.mux.noteSlow(c.member, time.Since(began))
