@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,6 +36,8 @@ var group = store.GroupID{Keyspace: 7}
 type cluster struct {
 	t     testing.TB
 	nodes map[string]*node
+	// electing makes all replicas report that they reach no majority.
+	electing atomic.Bool
 
 	mu       sync.Mutex
 	topology shard.Topology
@@ -313,6 +316,7 @@ func (r replica) Write(ctx context.Context, c store.Command) (store.Result, erro
 	return r.write(ctx, c)
 }
 
+func (r replica) ReachesMajority() bool         { return !r.electing.Load() }
 func (r replica) Status() store.Status          { return store.Status{} }
 func (r replica) Run(ctx context.Context) error { <-ctx.Done(); return nil }
 

@@ -141,3 +141,40 @@ func TestCallsOutliveALeaderThatHangs(t *testing.T) {
 		})
 	}
 }
+
+// A new client has few retries, and the writes that wait at a hung leader use them up. The others still move to the next
+// leader, although that node has reported during its election that it had no majority.
+func TestWritesMoveToANewLeaderWithoutRetryBudget(t *testing.T) {
+	world(t, store.CP, func(t *testing.T, w *cluster) {
+		w.led("n1")
+		ks := w.keyspace()
+		_, err := ks.Put(t.Context(), "k", value)
+		must(t, err)
+
+		w.nodes["n1"].hang()
+		w.each(func(n *node) {
+			n.write = func(context.Context, store.Command) (store.Result, error) {
+				switch {
+				case w.electing.Load():
+					return store.Result{}, store.NotLeader
+				case n.name != "n2":
+					return store.Result{}, &store.Error{Code: store.NotLeader, Leader: "n2"}
+				}
+				return store.Result{Revision: 5, Entry: revision(5)}, nil
+			}
+		})
+		w.electing.Store(true)
+		time.AfterFunc(time.Second, func() { w.electing.Store(false) })
+
+		var writes sync.WaitGroup
+		for i := range 60 {
+			writes.Go(func() {
+				if _, err := ks.Put(t.Context(), "k", value); err != nil {
+					t.Errorf("write %d: %v", i, err)
+				}
+			})
+			time.Sleep(25 * time.Millisecond)
+		}
+		writes.Wait()
+	})
+}

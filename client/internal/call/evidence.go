@@ -174,8 +174,8 @@ func (k *Call) awaitLargePing(ctx context.Context) error {
 	return nil
 }
 
-// guessedWrong reports whether pings show that an untried node can serve the call, and the node of the last attempt
-// cannot. Like a redirect, the next attempt then adds no load to a node that serves.
+// guessedWrong reports whether an untried node leads or has shown in a ping that it can serve the call, and the node of
+// the last attempt cannot. Like a redirect, the next attempt then adds no load to a node that serves.
 func (k *Call) guessedWrong(ctx context.Context) bool {
 	untried := k.route.untried()
 	if k.skipsEvidence() || len(untried) == 0 {
@@ -183,6 +183,9 @@ func (k *Call) guessedWrong(ctx context.Context) bool {
 	}
 	need := k.need()
 	need.Reported = true // the node may have responded with an error
+	if leader := k.Caller.Router.Leader(k.Group); k.Kind.prefersLeader() && leader != k.Node {
+		need.Leader = leader // its last report may be from the election, when it had no majority yet
+	}
 	node, able := k.find(ctx, slices.Concat([]string{k.Node}, untried), need)
 	return able && node != k.Node
 }
