@@ -153,6 +153,7 @@ func (o *outbox) withdraw(m *message) bool {
 	o.queue = slices.Delete(o.queue, i, i+1)
 	o.count(-m.Cap() - overhead)
 	m.Free()
+	o.signalRoom()
 	return true
 }
 
