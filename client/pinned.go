@@ -69,6 +69,7 @@ func (p pinned) write(ctx context.Context, w *groupWrite, s *Session) (err error
 	r.Keyspace = keyspace
 	r.KeyspaceId, r.Shard = w.group.Keyspace, w.group.Shard
 	r.Token, r.SessionWaitNs = tok, int64(w.wait)
+	r.SessionOptional = s.own != nil
 	k := p.newCall(call.EntryWrite, c.Name(), keyspace, c.Key)
 	if k.Keyspace.Mode == store.AP && call.OfWrite(k.Keyspace, c.W) == call.AckedWrite {
 		k.Kind = call.EntryAckedWrite

@@ -11,8 +11,8 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -174,38 +174,43 @@ func TestOnlyReachableReplicaBehindAWrongMTUServesSmallWrites(t *testing.T) {
 	})
 }
 
-// Only the replica near has the session's last write. A small write would reach it, unless the large message of another
-// caller stalls the connection. The default session of a client has a better choice, which is to give up its order.
-func TestWriteThatWaitsBrieflyForItsSessionAvoidsAWrongMTU(t *testing.T) {
-	for name, c := range map[string]struct {
-		mtu  int
-		want store.Outcome
-	}{"wrong MTU": {1400, store.Failed}, "healthy link": {0, store.OK}} {
-		t.Run(name, func(t *testing.T) {
-			withMTUCluster(t, func(m *mtuCluster) {
-				others := shard.Without(m.Nodes(), []string{m.entry, m.near})
-				atNear, closeNear := m.open(m.near)
-				defer closeNear()
-				atEntry, closeEntry := m.open(m.entry)
-				defer closeEntry()
-				m.setRules(
-					link.Rule{From: m.near, To: others[0], Action: link.Hole}, link.Rule{From: m.near, To: others[1], Action: link.Hole},
-					link.Rule{From: m.entry, To: m.near, MTU: c.mtu},
-				)
-				m.putFor(atEntry, 2*mtuGrace)
-				in := client.In(new(client.Session))
-				_, err := atNear.Put(m.t.Context(), "first", nil, in)
-				m.must(err)
-
-				for range 20 {
-					_, err := atEntry.Put(protocol.WithSessionWait(m.t.Context(), 600*time.Millisecond), "second", nil, in)
-					if store.OutcomeOf(err) != c.want {
-						m.t.Fatalf("the put returns %v; want the outcome %s", err, c.want)
+// Only the replica near has the last write of the default session. A small write would reach it over a wrong MTU, unless
+// the large message of another caller stalls the connection. So a write of another key rather gives up the order.
+func TestDefaultSessionUsesAWrongMTUOnlyForTheSameKey(t *testing.T) {
+	linktest.Large(t)
+	for key, wantAtNear := range map[string]bool{"last": true, "other": false} {
+		for _, through := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s key, through a node: %t", key, through), func(t *testing.T) {
+				withMTUCluster(t, func(m *mtuCluster) {
+					at, from := "", link.Client
+					if through {
+						at, from = m.entry, m.entry
 					}
-					time.Sleep(time.Second)
-				}
+					app, closeApp := m.open(at)
+					defer closeApp()
+					m.putFor(app, 5*time.Second)
+
+					others := shard.Without(m.Nodes(), []string{m.entry, m.near})
+					rules := []link.Rule{{From: m.near, To: others[0], Action: link.Hole}, {From: m.near, To: others[1], Action: link.Hole}}
+					m.setRules(rules...)
+					_, err := app.Put(m.t.Context(), "last", nil)
+					m.must(err)
+					m.setRules(append(rules, link.Rule{From: from, To: m.near, MTU: 1400})...)
+					for end := time.Now().Add(mtuGrace); time.Now().Before(end); time.Sleep(time.Second) {
+						// The first of these fail, and reveal the link. They leave the default session as it is.
+						_, err = app.Put(m.t.Context(), "large", make([]byte, 4000), client.In(new(client.Session)))
+					}
+					m.must(err)
+
+					for _, timeout := range []time.Duration{time.Second, 2 * time.Second} {
+						r, err := app.Put(m.t.Context(), key, nil, client.WithTimeout(timeout))
+						if err != nil || (r.Proof.Node == m.near) != wantAtNear {
+							m.t.Errorf("with a timeout of %v, %q served the put: %v; near is %s", timeout, r.Proof.Node, err, m.near)
+						}
+					}
+				})
 			})
-		})
+		}
 	}
 }
 

@@ -174,7 +174,8 @@ func (m *writeRequest) appendPlain(b []byte) []byte {
 	b = wire.AppendBytes(b, 26, m.Cluster)
 	b = wire.AppendBytes(b, 27, m.User)
 	b = wire.AppendUint(b, 28, uint64(m.SessionWaitNs))
-	return wire.AppendUint(b, 33, uint64(m.WaitNs))
+	b = wire.AppendUint(b, 33, uint64(m.WaitNs))
+	return wire.AppendBool(b, 34, m.SessionOptional)
 }
 
 func (m *writeRequest) parsePlain(b []byte) bool {
@@ -194,6 +195,7 @@ func (m *writeRequest) parsePlain(b []byte) bool {
 	m.Field = r.Text(24)
 	m.Cluster, m.User = r.Name(26), r.Name(27)
 	m.SessionWaitNs, m.WaitNs = int64(r.Uint(28)), int64(r.Uint(33))
+	m.SessionOptional = r.Bool(34)
 	return r.Done()
 }
 

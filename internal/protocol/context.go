@@ -111,6 +111,17 @@ func SessionWaitOf(ctx context.Context) time.Duration {
 	return d
 }
 
+type optionalSessionKey struct{}
+
+// WithOptionalSession returns a context for a write whose caller can do without its session: see session_optional in
+// kv.proto.
+func WithOptionalSession(ctx context.Context) context.Context {
+	return context.WithValue(ctx, optionalSessionKey{}, true)
+}
+
+// HasOptionalSession reports whether ctx comes from WithOptionalSession.
+func HasOptionalSession(ctx context.Context) bool { return ctx.Value(optionalSessionKey{}) != nil }
+
 type noticeIntervalKey struct{}
 
 // WithNoticeInterval returns a context in which progress notices wake a watch of a node's own client at most once

@@ -62,6 +62,8 @@ type Operation struct {
 	Hosts *route.Hosts
 	// SessionWait limits the wait for what the session has seen, at all nodes together.
 	SessionWait time.Duration
+	// SessionOptional is set for a write that its caller repeats without the order across keys, if replicas reject it.
+	SessionOptional bool
 	// Hedge is set if another call does the same. This one then makes one attempt.
 	Hedge bool
 	// Order is set for a cp write that is sent with the client's own session. The call clears it if it gives that up.

@@ -179,11 +179,14 @@ func (k *Call) learn(ctx context.Context) failure {
 	return f
 }
 
-// isRisky reports whether a node is not worth an attempt of a call that fails fast, whose caller has another way. Any
-// message may stall a link with a wrong MTU, and would leave the outcome of an ap write unknown.
+// isRisky reports whether a node is not worth an attempt of a call that fails fast. Any message may stall a link with a
+// wrong MTU, and would leave the outcome of an ap write unknown. A write takes that risk only if it needs its session.
 func (k *Call) isRisky(node string) bool {
 	router := k.Caller.Router
-	return router.Rank(node) == health.Silent || (k.Kind.bindsToNode() && router.Node(node).LargeEvidence().Doubted)
+	if router.Rank(node) == health.Silent {
+		return true
+	}
+	return k.SessionOptional && k.Kind.bindsToNode() && router.Node(node).LargeEvidence().Doubted
 }
 
 // redirect makes the named leader the next to be tried. It returns false if the leader was tried

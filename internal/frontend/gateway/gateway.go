@@ -102,6 +102,9 @@ func (s *Service) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResp
 func (s *Service) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteResponse, error) {
 	ctx, cancel := forRequest(ctx, r)
 	defer cancel()
+	if r.GetSessionOptional() {
+		ctx = protocol.WithOptionalSession(ctx)
+	}
 	ctx, traced := s.trace(ctx, r.GetTrace(), "kv.front.write")
 	keyspace := s.client.Keyspace(r.GetKeyspace())
 	response := &kvpb.WriteResponse{}

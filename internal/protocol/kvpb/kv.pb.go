@@ -1339,9 +1339,12 @@ type WriteRequest struct {
 	InheritExpiry bool                   `protobuf:"varint,32,opt,name=inherit_expiry,json=inheritExpiry,proto3" json:"inherit_expiry,omitempty"`   // ap, a put: keeps the expiry time of the key; earlier releases ignore it, and use ttl_ns
 	// Above 0: how long the node may take after the request has arrived. It takes longer while the replication of the
 	// write advances. On Many, the timeout of the request replaces the value. Earlier releases ignore it.
-	WaitNs        int64 `protobuf:"varint,33,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WaitNs int64 `protobuf:"varint,33,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
+	// Front, with session_wait_ns: after SessionUnreachable, the client repeats the write with a smaller token. So the node
+	// does not try replicas that might leave the outcome unknown. Earlier releases ignore it.
+	SessionOptional bool `protobuf:"varint,34,opt,name=session_optional,json=sessionOptional,proto3" json:"session_optional,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *WriteRequest) Reset() {
@@ -1575,6 +1578,13 @@ func (x *WriteRequest) GetWaitNs() int64 {
 		return x.WaitNs
 	}
 	return 0
+}
+
+func (x *WriteRequest) GetSessionOptional() bool {
+	if x != nil {
+		return x.SessionOptional
+	}
+	return false
 }
 
 type Txn struct {
@@ -10638,7 +10648,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x15\n" +
 	"\x06ttl_ns\x18\x02 \x01(\x03R\x05ttlNs\x12!\n" +
 	"\fremaining_ns\x18\x03 \x01(\x03R\vremainingNs\x12\x12\n" +
-	"\x04keys\x18\x04 \x01(\x04R\x04keys\"\xa2\x06\n" +
+	"\x04keys\x18\x04 \x01(\x04R\x04keys\"\xcd\x06\n" +
 	"\fWriteRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x1f\n" +
 	"\vkeyspace_id\x18\x02 \x01(\x04R\n" +
@@ -10670,7 +10680,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\bkeep_ttl\x18\x1e \x01(\bR\akeepTtl\x12\x18\n" +
 	"\aenqueue\x18\x1f \x01(\bR\aenqueue\x12%\n" +
 	"\x0einherit_expiry\x18  \x01(\bR\rinheritExpiry\x12\x17\n" +
-	"\await_ns\x18! \x01(\x03R\x06waitNs\"|\n" +
+	"\await_ns\x18! \x01(\x03R\x06waitNs\x12)\n" +
+	"\x10session_optional\x18\" \x01(\bR\x0fsessionOptional\"|\n" +
 	"\x03Txn\x12%\n" +
 	"\x02if\x18\x01 \x03(\v2\x15.dialkv.kv.v1.CompareR\x02if\x12&\n" +
 	"\x04then\x18\x02 \x03(\v2\x12.dialkv.kv.v1.StepR\x04then\x12&\n" +
