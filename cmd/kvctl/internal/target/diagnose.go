@@ -61,7 +61,11 @@ func unserved(e *store.Error) bool {
 // isGeneric reports whether an error lacks a hint that is meant for the command. That is also the case if it comes from
 // a node's own call to the catalog, or from the last of several nodes that were tried.
 func isGeneric(e *store.Error) bool {
-	return e.Try == "" || e.Keyspace == store.CatalogName || e.Group == store.CatalogGroup || oserr.Refused(e)
+	return e.Try == "" || ofCatalog(e) || oserr.Refused(e)
+}
+
+func ofCatalog(e *store.Error) bool {
+	return e.Keyspace == store.CatalogName || e.Group == store.CatalogGroup
 }
 
 // outage is the state of a cluster just after a command has failed.
@@ -105,15 +109,7 @@ func (o outage) dataError(e *store.Error) error {
 // commandError returns the error of a command that is no data call. It appends progress to the reason.
 func (o outage) commandError(r Request, e *store.Error, progress string) error {
 	e = storeerr.Copy(e)
-	why, try := e.Why(), o.doctor()
-	absent := o.absent()
-	switch {
-	case len(absent) == len(o.state.Nodes), slices.ContainsFunc(o.state.Nodes, knowsCatalogLeader):
-	case 2*len(absent) >= len(o.state.Nodes):
-		why, try = describeAbsent(absent)+", so the other nodes have no majority", o.revive(absent)
-	default:
-		why = "no node that responds knows a leader of the catalog"
-	}
+	why, try := o.explain(e)
 	result, effect := "failed", ""
 	switch {
 	case e.MaybeApplied() && r.Atomic:
@@ -127,6 +123,22 @@ func (o outage) commandError(r Request, e *store.Error, progress string) error {
 		try = advice.Format("%v; check what was changed before you repeat the command", try)
 	}
 	return &failedCommand{try.On(e), fmt.Sprintf("%s: %s %s: %s.%s", e.Code, r.Name, result, strings.TrimSuffix(why, ".")+progress, effect)}
+}
+
+// explain returns why a command has failed with e, and what to try.
+func (o outage) explain(e *store.Error) (why string, try advice.Advice) {
+	absent := o.absent()
+	needed := slices.DeleteFunc(o.absent(), func(n clusterstate.Node) bool { return n.ID != e.Node })
+	leaderless := len(absent) < len(o.state.Nodes) && !slices.ContainsFunc(o.state.Nodes, knowsCatalogLeader)
+	switch {
+	case leaderless && 2*len(absent) >= len(o.state.Nodes):
+		return describeAbsent(absent) + ", so the other nodes have no majority", o.revive(absent)
+	case len(needed) > 0 && !ofCatalog(e):
+		return describeAbsent(needed), o.revive(needed)
+	case leaderless:
+		return "no node that responds knows a leader of the catalog", o.doctor()
+	}
+	return e.Why(), o.doctor()
 }
 
 // failedCommand is a store.Error whose message names a command of kvctl.
