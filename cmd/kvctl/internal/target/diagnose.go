@@ -129,8 +129,10 @@ func (o outage) commandError(r Request, e *store.Error, progress string) error {
 func (o outage) explain(e *store.Error) (why string, try advice.Advice) {
 	absent := o.absent()
 	needed := slices.DeleteFunc(o.absent(), func(n clusterstate.Node) bool { return n.ID != e.Node })
-	leaderless := len(absent) < len(o.state.Nodes) && !slices.ContainsFunc(o.state.Nodes, knowsCatalogLeader)
+	leaderless := !slices.ContainsFunc(o.state.Nodes, knowsCatalogLeader)
 	switch {
+	case len(absent) == len(o.state.Nodes): // the error names only the last node that was tried
+		return e.Why(), o.doctor()
 	case leaderless && 2*len(absent) >= len(o.state.Nodes):
 		return describeAbsent(absent) + ", so the other nodes have no majority", o.revive(absent)
 	case len(needed) > 0 && !ofCatalog(e):

@@ -6,7 +6,39 @@ import (
 
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
 )
+
+func TestFailedCommandBlamesTheNodesThatItNeeds(t *testing.T) {
+	leads := &kvpb.StatusResponse{Replicas: []*kvpb.ReplicaStatus{{Keyspace: store.CatalogName, Ready: true, Role: "leader", Leader: "n1"}}}
+	for _, c := range []struct {
+		down []string
+		want string
+	}{
+		{nil, "no response"},
+		{[]string{"n2"}, "no response"},
+		{[]string{"n3"}, "n3 is not running"},
+		{[]string{"n2", "n3"}, "n2 and n3 are not running, so the other nodes have no majority"},
+		{[]string{"n1", "n2", "n3"}, "no response"},
+	} {
+		var o outage
+		for _, id := range []string{"n1", "n2", "n3"} {
+			n := clusterstate.Node{ID: id, Status: leads}
+			switch {
+			case slices.Contains(c.down, id):
+				n.State, n.Status = clusterstate.Down, nil
+			case len(c.down) > 1:
+				n.Status = &kvpb.StatusResponse{}
+			}
+			o.state.Nodes = append(o.state.Nodes, n)
+		}
+		failure := &store.Error{Code: store.Unavailable, Msg: "no response", Node: "n3", Group: store.GroupID{Keyspace: 7}}
+		if why, _ := o.explain(failure); why != c.want {
+			t.Errorf("with %v down, the reason is %q; want %q", c.down, why, c.want)
+		}
+	}
+}
 
 func TestAdviceForAbsentNodesHasItsStepsInOrder(t *testing.T) {
 	down := clusterstate.Node{ID: "n1", State: clusterstate.Down}
