@@ -101,6 +101,24 @@ func TestADeleteThatComparedIsProved(t *testing.T) {
 	}
 }
 
+// A read of absence without a revision fits after an acknowledged delete, or after one without outcome.
+func TestADeleteWithoutOutcomeMayExplainAReadWithoutRevision(t *testing.T) {
+	const (
+		read = "a 1-2 put x 1 rev=2\nb 5-6 get x nil rev=0\na 7-8 delete x e rev=4\n"
+		lost = "c 3-? delete x d\n"
+	)
+	for text, wantWrong := range map[string]bool{
+		read:                                 true,
+		read + lost:                          false,
+		read + lost + "a 9-10 put x 2 rev=3": true,
+	} {
+		r := record.New(checktest.Script(t, "cp", text))
+		if wrong := witness(r.ActsOf(r.Keys[0])).Wrong; (wrong != nil) != wantWrong {
+			t.Errorf("got the violation %+v of\n%s", wrong, text)
+		}
+	}
+}
+
 // If the value of a cas was read, the value that the cas expected must have been written. So prune
 // must not drop the put of that value, nor leave its end open.
 func TestPruneIsTransitive(t *testing.T) {

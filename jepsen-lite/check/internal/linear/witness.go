@@ -31,11 +31,21 @@ func (l *revisionOrder) prove() verdict.Proof {
 	if !placed {
 		return verdict.Proof{}
 	}
-	line, wrong := replay(line, l.openDeletes)
-	if wrong == nil {
-		wrong = realTime(line)
+	wrong := l.refute(line)
+	if wrong != nil && len(l.unplaced) > 0 && len(l.openDeletes) > 0 {
+		// A delete without outcome may explain those reads at other positions, so they are no evidence.
+		return verdict.Proof{Wrong: l.refute(l.ordered)}
 	}
 	return verdict.Proof{Proved: wrong == nil, Wrong: wrong}
+}
+
+// refute returns how an order of the acts contradicts their values or real time, or nil.
+func (l *revisionOrder) refute(line []*ranked) *verdict.Violation {
+	line, wrong := replay(line, l.openDeletes)
+	if wrong != nil {
+		return wrong
+	}
+	return realTime(line)
 }
 
 // rank is the position of a write in the order: its revision and a step. The step is 0, except for
