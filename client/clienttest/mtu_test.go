@@ -114,6 +114,7 @@ func (m *mtuCluster) wantReturn(carts *client.Keyspace) {
 }
 
 func TestForwardedWritesAvoidALinkWithAWrongMTU(t *testing.T) {
+	linktest.Large(t)
 	for _, toReplica := range []bool{true, false} {
 		t.Run(fmt.Sprint("to the replica: ", toReplica), func(t *testing.T) {
 			withMTUCluster(t, func(m *mtuCluster) {

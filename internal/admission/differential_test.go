@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 var (
@@ -195,6 +197,7 @@ func summarize(calls []*request, from time.Duration) (failed int, mean time.Dura
 
 // Goal 1 of ADR 0019: each workload runs with and without gates.
 func TestGatesDoNoHarm(t *testing.T) {
+	linktest.Large(t)
 	ordinary := 0
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		r := random{rand.New(rand.NewPCG(uint64(seed), 1))}

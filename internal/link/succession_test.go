@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 // The model has one node with two directories, the original and a copy, and two peers. The peers decide by the rules
@@ -227,6 +229,7 @@ func enumerate(decide func(Run, presence, bool) verdict, clock uint64, depth int
 }
 
 func TestSuccessionInAllShortSequences(t *testing.T) {
+	linktest.Large(t)
 	for name, clock := range map[string]uint64{"behind": 0, "right": modelClock, "ahead": 2 * modelClock} {
 		depth := modelDepth
 		if clock != modelClock {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -105,6 +106,7 @@ func laggingStore(rng *rand.Rand, keeps guarantee.Claim, revisions bool) string 
 }
 
 func TestRepeatedValuesFailOnlyClaimsThatTheStoreBreaks(t *testing.T) {
+	linktest.Large(t)
 	claims := []guarantee.Claim{"linearizable", "fresh-reads", "causal", "read-your-writes", "monotonic-reads"}
 	for keeps, want := range map[guarantee.Claim]string{"linearizable": ".....", "causal": "xx...", "read-your-writes": "xxx.x", "monotonic-reads": "xxxx."} {
 		for _, mode := range []string{"cp", "lww"} {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 )
 
@@ -27,6 +28,7 @@ func TestExcerptShowsTheViolationOfTheWitness(t *testing.T) {
 
 // An excerpt must neither invent a violation nor lose the one that the checker has found.
 func TestExcerptOfALongKeyHasTheVerdictOfTheWhole(t *testing.T) {
+	linktest.Large(t)
 	seen := map[Verdict]int{}
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 0))

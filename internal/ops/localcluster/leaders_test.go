@@ -252,6 +252,7 @@ func TestOperatorOverridesTheLeaderZone(t *testing.T) {
 }
 
 func TestLeaderWithASlowDiskHandsOverOnce(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		z := newZoned(t, 3, unequalTrips, client.KeyspaceConfig{LeaderZone: "a"})
 		c, term := z.app("a"), z.wantLeaders(10*time.Second, "n1")
