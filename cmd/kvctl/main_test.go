@@ -9,5 +9,6 @@ import (
 func TestMain(m *testing.M) {
 	enableBlocking()
 	linktest.RelaxGC()
+	linktest.OverlapWaits()
 	m.Run()
 }

@@ -8,5 +8,6 @@ import (
 
 func TestMain(m *testing.M) {
 	linktest.RelaxGC()
+	linktest.OverlapWaits()
 	m.Run()
 }
