@@ -68,12 +68,21 @@ func (l lonely) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args
 }
 
 func (l lonely) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if err := l.load(l.followers.get(string(id)), args); err != nil {
+	f := l.followers.get(string(id))
+	if err := l.load(f, args); err != nil {
 		return err
 	}
+	copied := *args // Raft reuses its request
 	own, err := ask(l, resp, func(to *raft.AppendEntriesResponse) error {
-		copied := *args // Raft reuses its request
-		return l.network.AppendEntries(id, target, &copied, to)
+		if IsHeartbeat(&copied) {
+			return l.network.AppendEntries(id, target, &copied, to)
+		}
+		resets, _ := f.beginAppend(&copied)
+		err := l.network.AppendEntries(id, target, &copied, to)
+		if err == nil && to.Success {
+			f.acknowledged(&copied, resets) // a transfer of leadership waits for this
+		}
+		return err
 	})
 	if own {
 		*resp, err = raft.AppendEntriesResponse{Term: args.Term, LastLog: args.PrevLogEntry, Success: true}, nil
