@@ -20,6 +20,7 @@ var trial = flag.String("lab.trial", "", "internal: play this one lesson, in a p
 // hold.
 var planted = []struct{ mutant, lesson, shows string }{
 	{"M1", "cap", "n3 rejects a strong read"},
+	{"M1", "election", "get menu/today (strong) at n2"},
 	{"M1", "pacelc", "a strong read at a follower takes two round trips"},
 	{"M1", "region-lost", "two of five nodes reject a strong read"},
 	{"M1", "split-brain", "the old leader rejects a strong read"},
@@ -40,7 +41,6 @@ var planted = []struct{ mutant, lesson, shows string }{
 	{"M13", "conflicts", "siblings keep both"},
 	{"M13", "version-vectors", "get carts/home at n1"},
 	{"M16", "deletes", "users are equal again"},
-	{"M22", "election", "a majority elects a leader"},
 	{"M25", "slow-disk", "a write with two slow followers"},
 	{"M28", "quorum", "one copy does not confirm a write"},
 	{"M30", "thundering-herd", "a strong read shares no earlier response"},
