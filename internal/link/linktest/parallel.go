@@ -13,7 +13,8 @@ const waitingTests = 6
 // OverlapWaits lets the first tier run more parallel tests at once than a small machine has cores. Call it in
 // TestMain of a package whose parallel tests mostly wait in real time.
 //
-// It does nothing if -parallel is set, or for large, long or race tests, which need the cores.
+// It does nothing if -parallel is set. It also does nothing for large or long tests, or with -short, which is how the
+// race detector runs, because those tests need the cores.
 func OverlapWaits() {
 	flag.Parse()
 	chosen := false
