@@ -233,6 +233,9 @@ func TestMirrorTellsOfChangesAndOfItsEnd(t *testing.T) {
 		}
 		<-changed
 		wantCode(t, m.Await(t.Context(), client.Result{}), store.Invalid)
+		other, err := c.Client().CreateKeyspace(t.Context(), client.KeyspaceConfig{Name: "other", Mode: store.CP})
+		must(t, err)
+		wantCode(t, m.Await(t.Context(), putText(t, other, "a/k", "v")), store.Invalid)
 		must(t, c.Client().DeleteKeyspace(t.Context(), "ks"))
 		<-m.Done()
 		wantCode(t, m.Err(), store.NoSuchKeyspace)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -211,10 +212,8 @@ func (m *Mirror) Await(ctx context.Context, r Result) error {
 	timed := m.k.c.timeout.limit(ctx, 0)
 	defer timed.End()
 	ctx = timed
-	if own, err := m.isOwn(ctx, group.Keyspace); err != nil {
-		return asCall(m.k.explain(err), "mirror")
-	} else if !own {
-		return asCall(invalid("the result does not come from a write to the mirror's keyspace", "the Result of Put, Delete or Update"), "mirror")
+	if err := m.checkOwn(ctx, group.Keyspace); err != nil {
+		return asCall(err, "mirror")
 	}
 	written := &Session{}
 	if err := written.read(m.k.c.router.Topology(), &answer{group: group, entry: r.entry}); err != nil {
@@ -236,19 +235,29 @@ func (m *Mirror) Await(ctx context.Context, r Result) error {
 	}
 }
 
-// isOwn reports whether the ID is that of the mirror's keyspace, before or after a migration.
-func (m *Mirror) isOwn(ctx context.Context, id uint64) (bool, error) {
+// checkOwn returns Invalid if the ID cannot be that of the mirror's keyspace, before or after a migration.
+func (m *Mirror) checkOwn(ctx context.Context, id uint64) error {
 	m.mu.RLock()
 	ks := m.ks
 	m.mu.RUnlock()
 	if id > ks.ID {
-		now, err := m.k.c.lookUp(ctx, ks.Name)
-		if err != nil || now.Origin() != ks.Origin() {
-			return false, err
+		if _, err := m.k.c.lookUp(ctx, ks.Name); err != nil {
+			return m.k.explain(err)
 		}
-		ks = *now
 	}
-	return id == ks.ID || ks.MigratedFrom(id) && !listed(m.k.c.router.Topology(), id), nil
+	if !mayHaveOrigin(m.k.c.router.Topology(), id, ks.Origin()) {
+		return invalid("the result does not come from a write to the mirror's keyspace", "the Result of Put, Delete or Update")
+	}
+	return nil
+}
+
+// mayHaveOrigin reports whether the keyspace with the ID may have the origin. The topology may come from a node that
+// lags behind. It then lists the result of a migration under its staging name, or not at all.
+func mayHaveOrigin(t *shard.Topology, id, origin uint64) bool {
+	if ks, ok := t.KeyspaceByID(id); ok {
+		return ks.Origin() == origin
+	}
+	return id >= origin // IDs only grow
 }
 
 // awaitMark returns nil if the copy includes the mark of a group, and otherwise a channel that is closed when the

@@ -34,3 +34,22 @@ func TestMarkCountsOnlyOnceTheWatchHasAllItsWrites(t *testing.T) {
 		}
 	}
 }
+
+func TestResultsOfAMigratedKeyspaceAreAcceptedInEveryTopology(t *testing.T) {
+	const origin, first, second = 3, 5, 7 // the IDs of jobs, which is migrated twice
+	foreign := []shard.Keyspace{{ID: 2, Name: "older"}, {ID: 4, Name: "newer"}, {ID: 8, Name: "migrated", OriginID: 6}}
+	for stage, own := range map[string][]shard.Keyspace{
+		"before":             {{ID: origin, Name: "jobs"}},
+		"first copy":         {{ID: origin, Name: "jobs"}, {ID: first, Name: "staging", OriginID: origin}},
+		"between the copies": {{ID: first, Name: "jobs", OriginID: origin}},
+		"second copy":        {{ID: first, Name: "jobs", OriginID: origin}, {ID: second, Name: "staging", OriginID: origin}},
+		"after":              {{ID: second, Name: "jobs", OriginID: origin}},
+	} {
+		topology := &shard.Topology{Keyspaces: append(own, foreign...)}
+		for id, want := range map[uint64]bool{origin: true, first: true, second: true, 0: false, 2: false, 4: false, 8: false} {
+			if got := mayHaveOrigin(topology, id, origin); got != want {
+				t.Errorf("%s: ID %d: got %v, want %v", stage, id, got, want)
+			}
+		}
+	}
+}
