@@ -3,7 +3,9 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 
+	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/watch"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -96,8 +98,12 @@ func (w *Watch) establish(q store.WatchQuery, o options) (err error) {
 	defer func() { tracing.End(traced, err) }()
 	return k.explain(protocol.AsOldPosition(k.routed(ctx, func(ks *shard.Keyspace) error {
 		err := w.connect(ctx, ks, q, o)
-		if q.From > 1 && misfitsMigrated(ks, err) {
+		switch {
+		case q.From > 1 && misfitsMigrated(ks, err):
 			return protocol.OldPosition()
+		case q.From == 0 && o.since == nil && errors.Is(err, store.KeyspaceMigrated):
+			// The position was read from the groups of ks, so they have been replaced, and the node knows by which.
+			return route.Migrated().WithCall("watch", ks.Name, store.GroupID{}, store.AsError(err).Node)
 		}
 		return err
 	})))

@@ -62,10 +62,10 @@ func (s *site) informedClient(node string) *client.Client {
 }
 
 // addGoProbes gives each probe its own client, so that none learns of the migration from another.
-func (s *site) addGoProbes(probes map[string]probe, at string, staysCP bool) {
+func (s *site) addGoProbes(probes map[string]probe, at string, open func(at string) *client.Keyspace, staysCP bool) {
 	ctx := s.t.Context()
 	add := func(name string, call func(k *client.Keyspace, key string, i int) error) {
-		k, key := s.jobsAt(at), name+"@"+at+"/"
+		k, key := open(at), name+"@"+at+"/"
 		probes[key] = func(i int) error { return call(k, key, i) }
 	}
 	add("scan", func(k *client.Keyspace, _ string, _ int) (err error) {
@@ -87,7 +87,7 @@ func (s *site) addGoProbes(probes map[string]probe, at string, staysCP bool) {
 		_, err := k.Update(ctx, key, func(item client.Item) ([]byte, error) { return append(item.Value, 0), expect(len(item.Value), i, nil) })
 		return err
 	})
-	m, err := s.jobsAt(at).Mirror(ctx, client.MirrorConfig{})
+	m, err := open(at).Mirror(ctx, client.MirrorConfig{})
 	s.must(nil, err)
 	s.t.Cleanup(m.Close)
 	add("mirror", func(k *client.Keyspace, key string, i int) error {
@@ -253,7 +253,7 @@ func probeAcrossMigration(t *testing.T, from, to client.KeyspaceConfig, every ti
 	s.must(k.Put(s.ctx(), "brief", nil, client.WithTTL(time.Hour)))
 	probes, after := map[string]probe{}, map[string]func() error{}
 	for _, at := range []string{"", "n1"} {
-		s.addGoProbes(probes, at, from.Mode == store.CP && to.Mode == store.CP)
+		s.addGoProbes(probes, at, s.jobsAt, from.Mode == store.CP && to.Mode == store.CP)
 		s.addPositions(after, at, client.InGroup(from.Groups-1))
 		stale, reader := s.jobsAt(at), s.informedClient(at)
 		after["history@"+at] = func() error {
