@@ -3,10 +3,12 @@ package clienttest_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -58,6 +60,25 @@ func countSales(t *testing.T, sell func(context.Context, *client.Keyspace) error
 		complaint = strings.Join(t.said, "\n")
 	})
 	return complaint
+}
+
+func TestStepsOfDifferentLengthsKeepStartingTogether(t *testing.T) {
+	clienttest.Bubble(t, func(t *testing.T) {
+		c := clienttest.Start(t, clienttest.Config{})
+		lengths := map[string]time.Duration{"n1": 7 * time.Millisecond, "n2": 11 * time.Millisecond, "n3": 19 * time.Millisecond}
+		var mu sync.Mutex
+		starts := map[time.Time]int{}
+		c.RunWithFaults(2750*time.Millisecond, func(node string, _ *client.Client) {
+			mu.Lock()
+			starts[time.Now()]++
+			mu.Unlock()
+			time.Sleep(lengths[node])
+		})
+		maps.DeleteFunc(starts, func(_ time.Time, steps int) bool { return steps < len(lengths) })
+		if len(starts) < 5 {
+			t.Errorf("all steps have started together %d times, want twice a second", len(starts))
+		}
+	})
 }
 
 func TestLostSessionFailsTheCheck(t *testing.T) {

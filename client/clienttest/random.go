@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	stepPause  = 100 * time.Millisecond // between two steps of a client
+	stepPause  = 100 * time.Millisecond // between two steps of a client, at most
+	jointStart = 500 * time.Millisecond // between the moments at which all pausing clients start a step
 	faultPause = 500 * time.Millisecond // before each fault
 	leastFault = 2 * time.Second        // a fault lasts up to twice as long
 	// pastBound is how much longer than a staleness bound a partition lasts. It leaves time for an election, or for a
@@ -22,8 +23,8 @@ const (
 )
 
 // RunWithFaults runs an application for about d during random faults. It opens a client at each node, as At does, and
-// calls step with each of them in a goroutine of its own, again and again with a pause of 100 ms. Calls may fail, so
-// step should accept errors.
+// calls step with each of them in a goroutine of its own, again and again with a pause of up to 100 ms. Twice a second
+// the pauses end together, so that steps overlap and reveal their races. Calls may fail, so step should accept errors.
 //
 // Faults come one at a time and last 2 to 4 s: first a network partition, then partitions, crashes, slow disks, and
 // links that are slow or narrow, stall at large packets, or lose their connections in a firewall. Config.Seed
@@ -48,10 +49,12 @@ func (c *Cluster) RunWithFaultsContext(d time.Duration, step func(ctx context.Co
 	defer clients.Wait()
 	ctx, cancel := context.WithCancel(c.t.Context())
 	defer cancel()
+	began := time.Now()
+	pause := func() time.Duration { return min(stepPause, jointStart-time.Since(began)%jointStart) }
 	for _, node := range c.Nodes() {
 		app := c.At(node)
 		clients.Go(func() {
-			for again := true; again; again = sleep.For(ctx, stepPause) == nil {
+			for again := true; again; again = sleep.For(ctx, pause()) == nil {
 				step(ctx, node, app)
 			}
 		})
