@@ -102,7 +102,7 @@ func (w *Watch) establish(q store.WatchQuery, o options) (err error) {
 		case q.From > 1 && misfitsMigrated(ks, err):
 			return protocol.OldPosition()
 		case q.From == 0 && o.since == nil && errors.Is(err, store.KeyspaceMigrated):
-			// The position was read from the groups of ks, so they have been replaced, and the node knows by which.
+			// The caller gave no position, so ks is out of date. This error makes routed wait for the new groups.
 			return route.Migrated().WithCall("watch", ks.Name, store.GroupID{}, store.AsError(err).Node)
 		}
 		return err
