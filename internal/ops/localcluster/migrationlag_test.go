@@ -118,6 +118,9 @@ func TestNewWatchStartsAgainIfTheSwitchFollowsItsFirstRead(t *testing.T) {
 				w, err := k.Watch(t.Context(), store.WatchQuery{All: true})
 				s.must(nil, err)
 				defer w.Close()
+				if armed.Load() {
+					t.Fatal("the keyspace was not migrated while the watch started")
+				}
 				written, err := s.jobs().Put(s.ctx(), "k", nil)
 				s.must(nil, err)
 				change, err := w.Next(s.ctx())
