@@ -166,10 +166,22 @@ func tooManyLargeReads() error {
 	return &store.Error{Code: store.Overloaded, Reason: store.NoMemory, Msg: "too many large values are being read", RetryAfter: readPatience / 2}
 }
 
+// needsTurn reports whether a row is linked, and larger than LargeRow with its values.
+func needsTurn(row []byte) bool {
+	if !isLinked(row) {
+		return false
+	}
+	_, _, size, _ := parseLinks(row) // expanding the row reports an error
+	return size > LargeRow
+}
+
 // inTurn calls read for a linked row. It limits how many large rows are read at a time, and so the memory of responses
 // that no budget counts yet. If mayFail is set, it returns Overloaded instead of waiting for long or behind many others.
+//
+// The caller must have no iterator or value of Pebble open. Each keeps the memtables of its moment in memory, even after
+// they are flushed, so a queue of readers would hold all that is written while they wait.
 func (e *Engine) inTurn(row []byte, mayFail bool, read func() error) error {
-	if _, _, size, _ := parseLinks(row); size <= LargeRow {
+	if !needsTurn(row) {
 		return read()
 	}
 	var expired <-chan time.Time

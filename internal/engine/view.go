@@ -82,24 +82,27 @@ func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, 
 		}
 		return decode(whole)
 	}
-	use := func(row []byte) error {
-		if !isLinked(row) {
-			return decodeWhole(row, row)
-		}
-		return v.s.e.inTurn(row, true, func() (err error) {
-			buffer := expansions.Get().(*[]byte)
-			defer expansions.Put(buffer)
-			if *buffer, err = v.s.expand(v.snap, *buffer, row); err != nil {
-				return err
+	if !cached {
+		v.s.noteSearches(1)
+		found, err = v.s.e.get(v.snap, bytes.Clone(full), func(stored []byte) error { // the clone lets full stay on the stack
+			if isLinked(stored) {
+				row = bytes.Clone(stored)
+				return nil
 			}
-			return decodeWhole(row, *buffer)
+			return decodeWhole(stored, stored)
 		})
+		if err != nil || !isLinked(row) {
+			return found, err
+		}
 	}
-	if cached {
-		return true, use(row)
-	}
-	v.s.noteSearches(1)
-	return v.s.e.get(v.snap, bytes.Clone(full), use) // the clone lets full stay on the stack
+	return true, v.s.e.inTurn(row, true, func() (err error) {
+		buffer := expansions.Get().(*[]byte)
+		defer expansions.Put(buffer)
+		if *buffer, err = v.s.expand(v.snap, *buffer, row); err != nil {
+			return err
+		}
+		return decodeWhole(row, *buffer)
+	})
 }
 
 // get calls use with the value of one of the engine's keys, if there is one, and returns its error.
