@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime/debug"
 	"runtime/metrics"
+	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/server/node"
@@ -78,30 +79,43 @@ func adjustPace(ctx context.Context) {
 	}
 }
 
-// gcLimit chooses the soft memory limit of the runtime. Some memory has no share of --memory, such as that
-// of keyspaces in memory. If it filled the limit, the collector would run all the time and free nothing. So
-// the limit rises when the live heap stays too close to it.
+const (
+	// limitInterval is well below the time after which the runtime restricts a collector that runs all the time.
+	limitInterval = 500 * time.Millisecond
+	// limitSamples is how many intervals a need must last to count as permanent, and how long a brief one is remembered.
+	limitSamples = 8
+)
+
+// gcLimit chooses the soft memory limit of the runtime. If the live heap filled the limit, the collector would run all
+// the time. The runtime would then restrict it to half of the CPU time, and let the heap grow without any limit.
+//
+// So the limit rises with the live heap. For overload it rises at once, but at most by the overdraft. It rises further
+// only for memory that stays in use, such as that of keyspaces in memory, which has no share of --memory.
 type gcLimit struct {
-	wanted int64
-	needed int64 // at the last update
+	wanted, overdraft int64
+	// needs has what the latest updates needed, oldest first.
+	needs [limitSamples]int64
 }
 
 // update returns the limit for a live heap and the runtime's other memory, in bytes. It leaves room for
-// garbage of a quarter of the live heap, but ignores a need that only one update has seen.
+// garbage of a quarter of the live heap.
 func (l *gcLimit) update(live, other int64) int64 {
-	before := l.needed
-	l.needed = other + live + live/4
-	return max(l.wanted, min(before, l.needed))
+	copy(l.needs[:], l.needs[1:])
+	l.needs[limitSamples-1] = other + live + live/4
+	briefNeed := min(slices.Max(l.needs[:]), l.wanted+l.overdraft)
+	return max(l.wanted, briefNeed, l.lastingNeed())
 }
 
-// adjustLimit adjusts the limit until ctx ends. It logs a warning when it first raises the limit.
+// lastingNeed returns what all of the latest updates needed.
+func (l *gcLimit) lastingNeed() int64 { return slices.Min(l.needs[:]) }
+
+// adjustLimit adjusts the limit until ctx ends. It logs a warning when a lasting need first raises the limit.
 func adjustLimit(ctx context.Context, cfg node.Config) {
-	l, warned := gcLimit{wanted: cfg.HeapLimit()}, false
+	l, warned := gcLimit{wanted: cfg.HeapLimit(), overdraft: cfg.Memory / 4}, false
 	debug.SetMemoryLimit(l.wanted)
-	for sleep.For(ctx, gcInterval) == nil {
-		limit := l.update(readHeap())
-		debug.SetMemoryLimit(limit)
-		if limit > l.wanted && !warned {
+	for sleep.For(ctx, limitInterval) == nil {
+		debug.SetMemoryLimit(l.update(readHeap()))
+		if l.lastingNeed() > l.wanted && !warned {
 			warned = true
 			cfg.Logger.Warn("--memory is too small for the load and the data of this node, which may now take more",
 				"node", cfg.Node, "memory", format.Size(cfg.Memory))

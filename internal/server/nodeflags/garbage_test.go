@@ -17,14 +17,29 @@ func TestGarbageIsCollectedSoonerOnAnIdleNode(t *testing.T) {
 	}
 }
 
-func TestLimitRisesOnlyWhileTheLiveHeapStaysCloseToIt(t *testing.T) {
-	l := gcLimit{wanted: 1000}
-	var got []int64
-	for _, live := range []int64{400, 2000, 400, 720, 800, 1600, 1600, 400} {
-		got = append(got, l.update(live, 100))
-	}
-	if want := []int64{1000, 1000, 1000, 1000, 1000, 1100, 2100, 1000}; !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
+func TestLimitFollowsTheLiveHeap(t *testing.T) {
+	stays := func(live int64, updates int) []int64 { return slices.Repeat([]int64{live}, updates) }
+	for name, c := range map[string]struct {
+		live []int64
+		want int64
+	}{
+		"a heap that just fits":      {stays(720, limitSamples), 1000},
+		"a small peak":               {[]int64{400, 800}, 1100},
+		"a large peak":               {[]int64{400, 1600}, 1250},
+		"a recent peak":              {slices.Concat(stays(800, 1), stays(400, limitSamples-1)), 1100},
+		"a peak that is over":        {slices.Concat(stays(800, 1), stays(400, limitSamples)), 1000},
+		"a need that has not lasted": {stays(1600, limitSamples-1), 1250},
+		"a lasting need":             {stays(1600, limitSamples), 2100},
+		"a peak during such a need":  {slices.Concat(stays(1600, limitSamples), stays(3000, 2)), 2100},
+	} {
+		l := gcLimit{wanted: 1000, overdraft: 250}
+		var got int64
+		for _, live := range c.live {
+			got = l.update(live, 100)
+		}
+		if got != c.want {
+			t.Errorf("%s: the limit is %d, want %d", name, got, c.want)
+		}
 	}
 }
 
