@@ -134,6 +134,7 @@ func start(t TB, cfg Config, electionTimeout time.Duration) *Cluster {
 	defer cancel()
 	memory := localcluster.MemoryConfig{Nodes: cfg.Nodes, Seed: cfg.Seed, Latency: cfg.Latency, Jitter: cfg.Latency * 2 / 5, Logger: cfg.Logger}
 	memory.Timing.Raft.Heartbeat = electionTimeout
+	memory.Storage.MemTable = 32 << 20 // about that of a node with 1 GiB; a small one would stall writes
 	nodes, err := localcluster.NewMemory(ctx, memory)
 	if err != nil {
 		t.Fatalf("clienttest: %v", err)

@@ -15,8 +15,7 @@ import (
 )
 
 const (
-	// window is how many bytes one direction holds before its writer waits, like the socket buffers
-	// of TCP.
+	// window is how many bytes one direction of a near or narrow link holds before its writer waits: see capacity.
 	window = 256 << 10
 	// retransmit is the delay of stream bytes that a rule has lost: the minimum retransmission
 	// timeout of TCP on Linux.
@@ -213,7 +212,7 @@ func (p *pipe) put(b []byte, v Verdict) (int, error) {
 	case p.gone && !now.Before(p.heard) && v.Action == Pass && p.opensBack():
 		return 0, syscall.EPIPE
 	}
-	n := min(len(b), window-p.size)
+	n := min(len(b), max(p.capacity(v)-p.size, 0))
 	if n > 0 {
 		p.usage.addBytes(n)
 		p.size += n

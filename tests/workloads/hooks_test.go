@@ -23,6 +23,19 @@ func frontendAddress(node string, a api) string {
 	return node + "-redis"
 }
 
+// hookMemTable gives the nodes of all releases the memtable of a real node. That of earlier clienttest packages is so
+// small that it stalls writes.
+func hookMemTable(t *testing.T) {
+	if openNodeHook == nil {
+		return
+	}
+	t.Cleanup(func() { *openNodeHook = node.Open })
+	*openNodeHook = func(cfg node.Config) (*node.Node, error) {
+		cfg.Storage.MemTable = 32 << 20
+		return node.Open(cfg)
+	}
+}
+
 // hookNodes gives the nodes that start during the test the memory of the workload. It returns the in-memory
 // network on which they serve HTTP and Redis, because a socket would stop virtual time.
 func hookNodes(t *testing.T, w workload) *link.Network {

@@ -36,6 +36,8 @@ func startTestbed(t *testing.T, w workload) *testbed {
 	b := &testbed{spec: spec, toClients: &wire{rate: spec.bandwidth}, toNodes: &wire{rate: spec.bandwidth}}
 	if spec.memory > 0 {
 		b.frontends = hookNodes(t, w)
+	} else {
+		hookMemTable(t)
 	}
 	b.Cluster = clienttest.Start(t, clienttest.Config{Nodes: spec.nodes, Latency: spec.latency, Seed: w.seed})
 	b.Create(clienttest.Keyspace{Name: keyspace, Mode: spec.mode, Groups: spec.groups, Replicas: spec.replicas, W: spec.w})

@@ -22,6 +22,35 @@ func (c *Cluster) SlowDisk(node string, delay time.Duration) {
 }
 `
 
+// rateSource adds a method that capacityFile needs to the package link of the release oldestWithWorkloads.
+const rateSource = `package link
+
+func (v Verdict) rate() int64 { return v.Bandwidth }
+`
+
+// capacityFile says how many bytes a simulated link holds. Each release gets that of the checkout, because
+// wider links on one side would hide regressions.
+const capacityFile = "internal/link/capacity.go"
+
+// widenLinks adds the checkout's capacityFile to sources, and makes the pipes of the release use it.
+func (w *workloadRunner) widenLinks(sources map[string]string) error {
+	const pipeFile, fixed = "internal/link/pipe.go", "window-p.size"
+	capacity, err := os.ReadFile(filepath.Join(w.root, capacityFile))
+	if err != nil {
+		return err
+	}
+	pipe, err := os.ReadFile(filepath.Join(w.module, pipeFile))
+	if err != nil {
+		return err
+	}
+	sources[capacityFile] = string(capacity)
+	sources[pipeFile] = strings.Replace(string(pipe), fixed, "max(p.capacity(v)-p.size, 0)", 1)
+	if !strings.Contains(sources[pipeFile], "p.capacity(v)") {
+		return fmt.Errorf("%s of %s has no %s; adapt widenLinks in tools/compat/overlay.go", pipeFile, w, fixed)
+	}
+	return nil
+}
+
 // hook makes a file call a function through an exported variable, which the workloads can replace.
 type hook struct{ file, function, variable string }
 
@@ -62,6 +91,10 @@ func (w *workloadRunner) generatedSources() (map[string]string, error) {
 	sources := map[string]string{overlaidWorkloads + "/overlay_test.go": hookSource}
 	if w.release == oldestWithWorkloads {
 		sources["client/clienttest/slowdisk.go"] = slowDiskSource
+		sources["internal/link/rate.go"] = rateSource
+	}
+	if err := w.widenLinks(sources); err != nil {
+		return nil, err
 	}
 	for _, h := range hooks {
 		source, err := h.apply(w.module)

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 )
 
 // workloadsDir is the package that draws and runs workloads.
@@ -20,9 +21,10 @@ const workloadsDir = "tests/workloads"
 type workloadRunner struct {
 	// release is empty for the checkout.
 	release release
-	// module is the directory of the build's source, and workloads has the files of workloadsDir in the checkout.
-	module    string
-	workloads []string
+	// root is the directory of the checkout, module that of the build's source, and workloads has the files of
+	// workloadsDir in the checkout.
+	root, module string
+	workloads    []string
 	// scratch is a temporary directory. The directory results is in the user's cache if the build is a release.
 	scratch, results string
 	// program is the path of the test binary, or empty until the first run that needs it.
@@ -36,7 +38,7 @@ func newWorkloadRunner(ctx context.Context, root, scratch string, r release) (*w
 	if err != nil {
 		return nil, err
 	}
-	w := &workloadRunner{release: r, module: root}
+	w := &workloadRunner{release: r, root: root, module: root}
 	w.workloads, err = filepath.Glob(filepath.Join(root, workloadsDir, "*.go"))
 	if err != nil {
 		return nil, err
@@ -53,7 +55,7 @@ func newWorkloadRunner(ctx context.Context, root, scratch string, r release) (*w
 	if err != nil {
 		return nil, err
 	}
-	digest, err := digestOf(w.workloads)
+	digest, err := digestOf(slices.Concat(w.workloads, []string{filepath.Join(root, capacityFile)}))
 	if err != nil {
 		return nil, err
 	}

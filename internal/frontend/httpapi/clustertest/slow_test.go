@@ -18,12 +18,13 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/frontend/httpapi"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
 // serve makes all requests go to a server of the API at n1 that has limits for the test. Its connections
-// hold few bytes on their way.
-func (a *api) serve(memory *budget.Budget) {
+// hold few bytes on their way. The result gets a value for each of the first connections that are closed.
+func (a *api) serve(memory *budget.Budget) <-chan struct{} {
 	own := a.At("n1")
 	server := httptest.NewUnstartedServer(httpapi.New(httpapi.Config{Open: true, Enter: func(ctx context.Context, _ *tls.ConnectionState, _ string) (context.Context, *client.Client, error) {
 		return ctx, own, nil
@@ -34,9 +35,16 @@ func (a *api) serve(memory *budget.Budget) {
 		}
 		return gateway.WithConn(ctx, c, memory)
 	}
+	closed := make(chan struct{}, 16)
+	server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+		if state == http.StateClosed {
+			wake.Notify(closed)
+		}
+	}
 	server.Start()
 	a.t.Cleanup(func() { server.CloseClientConnections(); server.Close() })
 	a.urls["n1"] = server.URL
+	return closed
 }
 
 // cutAbove returns a budget that cuts off the oldest transfers as soon as all of them exceed size.
@@ -63,7 +71,7 @@ func (a *api) dial(text string) (net.Conn, *bufio.Reader) {
 // everybody else.
 func TestClientsThatDoNotReadAreCutOff(t *testing.T) {
 	a := start(t, 1)
-	a.serve(cutAbove(7 << 19))
+	closed := a.serve(cutAbove(7 << 19))
 	value := strings.Repeat("v", 1<<20)
 	a.want(a.do(value, "PUT", "/keyspaces/orders/keys/k", "Kv-Timeout: 30s"), 200)
 	var answers []*http.Response
@@ -74,6 +82,14 @@ func TestClientsThatDoNotReadAreCutOff(t *testing.T) {
 			t.Fatal(err)
 		}
 		answers = append(answers, answer)
+	}
+	// The node closes connections in the background. A response that is read before that arrives whole.
+	for i := range 5 {
+		select {
+		case <-closed:
+		case <-time.After(time.Minute):
+			t.Fatalf("the node has closed only %d connections", i)
+		}
 	}
 	for i, answer := range answers {
 		n, err := io.Copy(io.Discard, answer.Body)

@@ -207,6 +207,7 @@ func TestUnreadLargeAnswersTakeLimitedMemory(t *testing.T) {
 				silent, other := f.connect("app"), f.connect("app")
 				value := strings.Repeat("v", store.MaxValue)
 				other.setKeys(count, value)
+				other.pipeline(numbered(count, "GET k#")) // fills the node's block cache, which is on the same heap
 				silent.pipeline(numbered(test.smallReads, "GET absent#"))
 				time.Sleep(time.Second)
 
