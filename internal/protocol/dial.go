@@ -25,11 +25,13 @@ const (
 )
 
 // Flow-control windows of a stream and of a connection. They are fixed, because gRPC measures its
-// own with pings, and waking both ends for those costs more than small messages do. With a round
-// trip of 100 ms a stream transfers 10 MiB a second.
+// own with pings, and waking both ends for those costs more than small messages do. gRPC's
+// measured windows also never shrink, and each stream of a connection gets up to 16 MiB.
 const (
 	StreamWindow = 1 << 20
 	ConnWindow   = 4 << 20
+	// ReplicationWindow replaces both for the streams of ap replicas, which have smaller windows of their own.
+	ReplicationWindow = 8 << 20
 )
 
 // unused is how long a connection without calls stays open.
@@ -71,7 +73,11 @@ func Dial(name string, dial func(ctx context.Context, name string) (net.Conn, er
 			dialed = o.f
 		}
 	}
-	also = append([]grpc.DialOption{grpc.WithIdleTimeout(unused)}, also...) // the caller may override it
+	also = append([]grpc.DialOption{ // the caller may override these
+		grpc.WithIdleTimeout(unused),
+		grpc.WithStaticStreamWindowSize(StreamWindow),
+		grpc.WithStaticConnWindowSize(ConnWindow),
+	}, also...)
 	return grpc.NewClient("passthrough:///"+name, append(also,
 		grpc.WithContextDialer(func(ctx context.Context, name string) (net.Conn, error) {
 			raw, err := dial(ctx, name)
@@ -92,8 +98,6 @@ func Dial(name string, dial func(ctx context.Context, name string) (net.Conn, er
 		grpc.WithDisableServiceConfig(),
 		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"`+onDemandName+`": {}}]}`),
 		grpc.WithDisableRetry(),
-		grpc.WithStaticStreamWindowSize(StreamWindow),
-		grpc.WithStaticConnWindowSize(ConnWindow),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff: backoff.Config{BaseDelay: redialPause, Multiplier: 1, MaxDelay: redialPause},
 			// gRPC's default is 20 s.

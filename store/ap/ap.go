@@ -95,7 +95,7 @@ func Open(cfg Config) (*Replica, error) {
 		Node: cfg.Node, Policy: cfg.Policy, Clock: cfg.Clock, Tap: cfg.Tap, Rounds: cfg.Rounds, Show: r.present.shown,
 		Dial:      func(ctx context.Context, to string) (replication.Stream, error) { return cfg.Peers.Stream(ctx, to) },
 		Call:      func(ctx context.Context, to string, b []byte) ([]byte, error) { return cfg.Peers.Call(ctx, to, b) },
-		Transfers: cfg.Transfers, Alive: cfg.Alive, Pace: cfg.Pace,
+		Transfers: cfg.Transfers, Alive: cfg.Alive, Pace: cfg.Pace, Windows: cfg.WindowBudget,
 		Connected: on.Connected, Disconnected: on.Disconnected, Sent: on.Sent, Installed: on.Installed, Refused: on.Refused,
 	})
 	return r, nil

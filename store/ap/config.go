@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap/internal/replication"
 	"github.com/dialkv/dialkv/store/ap/internal/state"
 	"github.com/dialkv/dialkv/store/ap/internal/tracker"
 )
@@ -79,7 +80,14 @@ type Config struct {
 	Alive func(peer string) bool
 	// Pace, if set, is called before so many received bytes are applied. It may wait to limit their rate.
 	Pace func(ctx context.Context, bytes int)
+	// WindowBudget gives each incoming stream a flow-control window, and limits them together with those of other
+	// replicas. Without it, only the streams of Peers limit how far a sender is ahead.
+	WindowBudget *WindowBudget
 }
+
+// WindowBudget limits the bytes that peers may send before the replicas have received them. Each stream has 1 MiB, and
+// grows to at most 8 MiB on a long link. Its last frame may exceed that. All streams together grow by at most Bytes.
+type WindowBudget = replication.WindowBudget
 
 // LogBudget limits the logs of several replicas to Bytes in total. Each may use an equal share, and also the space
 // that the others leave.

@@ -4962,6 +4962,7 @@ type StreamFrame struct {
 	From          string `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`
 	To            string `protobuf:"bytes,5,opt,name=to,proto3" json:"to,omitempty"`
 	Payload       []byte `protobuf:"bytes,6,opt,name=payload,proto3" json:"payload,omitempty"`
+	ObeysLimits   bool   `protobuf:"varint,7,opt,name=obeys_limits,json=obeysLimits,proto3" json:"obeys_limits,omitempty"` // in the server's first frame: its replica obeys the limit in an Ack
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5036,6 +5037,13 @@ func (x *StreamFrame) GetPayload() []byte {
 		return x.Payload
 	}
 	return nil
+}
+
+func (x *StreamFrame) GetObeysLimits() bool {
+	if x != nil {
+		return x.ObeysLimits
+	}
+	return false
 }
 
 type StatusRequest struct {
@@ -11109,7 +11117,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\x04R\x02id\x12)\n" +
 	"\x05error\x18\x04 \x01(\v2\x13.dialkv.kv.v1.ErrorR\x05error\x12(\n" +
-	"\x05spans\x18\x05 \x03(\v2\x12.dialkv.kv.v1.SpanR\x05spans\"\x9c\x01\n" +
+	"\x05spans\x18\x05 \x03(\v2\x12.dialkv.kv.v1.SpanR\x05spans\"\xbf\x01\n" +
 	"\vStreamFrame\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vkeyspace_id\x18\x02 \x01(\x04R\n" +
@@ -11117,7 +11125,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05shard\x18\x03 \x01(\rR\x05shard\x12\x12\n" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x05 \x01(\tR\x02to\x12\x18\n" +
-	"\apayload\x18\x06 \x01(\fR\apayload\"Q\n" +
+	"\apayload\x18\x06 \x01(\fR\apayload\x12!\n" +
+	"\fobeys_limits\x18\a \x01(\bR\vobeysLimits\"Q\n" +
 	"\rStatusRequest\x12\x1f\n" +
 	"\vgroup_sizes\x18\x01 \x01(\bR\n" +
 	"groupSizes\x12\x1f\n" +

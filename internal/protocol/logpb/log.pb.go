@@ -4034,12 +4034,15 @@ func (x *Entries) GetContinued() bool {
 }
 
 type Ack struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Durable       *Vector                `protobuf:"bytes,1,opt,name=durable,proto3" json:"durable,omitempty"`
-	Probe         uint64                 `protobuf:"varint,2,opt,name=probe,proto3" json:"probe,omitempty"`         // asks for an answer that names it; 0 asks nothing
-	Epoch         uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`         // of the placement the sender knows
-	Closed        uint64                 `protobuf:"varint,4,opt,name=closed,proto3" json:"closed,omitempty"`       // as in Hello
-	Receiving     bool                   `protobuf:"varint,5,opt,name=receiving,proto3" json:"receiving,omitempty"` // writes of this stream are arriving at the sender, or being committed there
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Durable   *Vector                `protobuf:"bytes,1,opt,name=durable,proto3" json:"durable,omitempty"`
+	Probe     uint64                 `protobuf:"varint,2,opt,name=probe,proto3" json:"probe,omitempty"`         // asks for an answer that names it; 0 asks nothing
+	Epoch     uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`         // of the placement the sender knows
+	Closed    uint64                 `protobuf:"varint,4,opt,name=closed,proto3" json:"closed,omitempty"`       // as in Hello
+	Receiving bool                   `protobuf:"varint,5,opt,name=receiving,proto3" json:"receiving,omitempty"` // writes of this stream are arriving at the sender, or being committed there
+	// The receiver begins no frame once its frames on this stream have so many bytes. Each limit replaces the last one,
+	// and the first is 1 MiB. Releases up to 0.8.0 ignore it, and send 0, which is no limit.
+	Limit         uint64 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4107,6 +4110,13 @@ func (x *Ack) GetReceiving() bool {
 		return x.Receiving
 	}
 	return false
+}
+
+func (x *Ack) GetLimit() uint64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
 }
 
 // A piece of the sender's whole state, for a peer that lacks more than its log holds.
@@ -5709,13 +5719,14 @@ const file_log_v1_log_proto_rawDesc = "" +
 	" \x01(\bR\x06serves\x12\x16\n" +
 	"\x06closed\x18\v \x01(\x04R\x06closed\x12\x14\n" +
 	"\x05whole\x18\f \x01(\bR\x05whole\x12\x1c\n" +
-	"\tcontinued\x18\r \x01(\bR\tcontinued\"\x98\x01\n" +
+	"\tcontinued\x18\r \x01(\bR\tcontinued\"\xae\x01\n" +
 	"\x03Ack\x12/\n" +
 	"\adurable\x18\x01 \x01(\v2\x15.dialkv.log.v1.VectorR\adurable\x12\x14\n" +
 	"\x05probe\x18\x02 \x01(\x04R\x05probe\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06closed\x18\x04 \x01(\x04R\x06closed\x12\x1c\n" +
-	"\treceiving\x18\x05 \x01(\bR\treceiving\"\xc3\x01\n" +
+	"\treceiving\x18\x05 \x01(\bR\treceiving\x12\x14\n" +
+	"\x05limit\x18\x06 \x01(\x04R\x05limit\"\xc3\x01\n" +
 	"\bSnapshot\x12-\n" +
 	"\x06vector\x18\x01 \x01(\v2\x15.dialkv.log.v1.VectorR\x06vector\x12.\n" +
 	"\x04rows\x18\x02 \x03(\v2\x1a.dialkv.log.v1.SnapshotRowR\x04rows\x12\x12\n" +

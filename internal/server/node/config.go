@@ -90,6 +90,7 @@ type Config struct {
 const (
 	defaultBuffers    = 512 << 20
 	defaultMemoryLogs = 256 << 20
+	defaultWindows    = 64 << 20
 	defaultCalls      = 1 << 15
 	// stallTime is how long a connection may hold buffers without progress while others need them.
 	stallTime = 5 * time.Second
@@ -150,6 +151,9 @@ type Storage struct {
 	// MemoryLogs limits the logs of all groups with durability memory together, in bytes. 0 is a share of
 	// Config.Memory, or 256 MiB.
 	MemoryLogs int64
+	// Windows limits how much the windows of all ap streams together grow on long links, in bytes. 0 is a share of
+	// Config.Memory, or 64 MiB.
+	Windows int64
 	// SyncFirst makes the leader of a cp group sync an entry before it sends it. Each write then
 	// takes one disk's time longer, and a disk that hangs holds up its leader.
 	SyncFirst bool
@@ -176,7 +180,7 @@ const (
 	RaftLogBolt   = "boltdb"
 )
 
-// maxRequests is the default limit of reads and writes in progress: that of 32 clients with full
+// maxRequests is the default limit of reads and writes in progress: that of 32 nearby clients with full
 // bulkheads. A node that serves 30,000 a second is then a quarter of a second behind.
 const maxRequests = 8192
 
@@ -188,6 +192,7 @@ func (c Config) withDefaults() Config {
 	c.Storage.Cache = cmp.Or(c.Storage.Cache, share.cache)
 	c.Storage.KeyCaches = cmp.Or(c.Storage.KeyCaches, share.recent)
 	c.Storage.MemoryLogs = cmp.Or(c.Storage.MemoryLogs, share.logs, defaultMemoryLogs)
+	c.Storage.Windows = cmp.Or(c.Storage.Windows, share.windows, defaultWindows)
 	c.Network.Buffers = cmp.Or(c.Network.Buffers, share.buffers, defaultBuffers)
 	c.Limits.WriteBytes = cmp.Or(c.Limits.WriteBytes, share.writes)
 	c.Limits.Requests = cmp.Or(c.Limits.Requests, maxRequests)

@@ -19,6 +19,7 @@ type shares struct {
 	memTable int64 // one memtable; the row cache has half of that
 	recent   int64 // the indexes and caches of keys, of all groups together
 	logs     int64 // the logs of all groups with durability memory
+	windows  int64 // by which the windows of all ap streams grow on long links
 	writes   int64 // large writes in progress, and so the queues of all groups together
 	buffers  int64 // requests that arrive, and unread responses
 	calls    int   // the number of open gRPC calls, of which each has a goroutine
@@ -28,8 +29,8 @@ type shares struct {
 //
 // Under any load the caches fill up. They take nearly half: the engine adds two memtables to its block
 // cache, and takes further ones out of it. Writes, which are held encoded and decoded, and buffers take a
-// quarter each, but only under overload. Logs take an eighth, but only for keyspaces in memory. The rest is for
-// garbage, which is collected less often the more room it has.
+// quarter each, but only under overload. Logs take an eighth, but only for keyspaces in memory, and windows a little,
+// but only on long links. The rest is for garbage, which is collected less often the more room it has.
 func divide(memory int64) shares {
 	rest := max(memory-fixedBytes, 0)
 	return shares{
@@ -37,6 +38,7 @@ func divide(memory int64) shares {
 		memTable: min(rest/32, maxMemTable),
 		recent:   rest / 8,
 		logs:     rest / 8,
+		windows:  rest / 32,
 		writes:   rest / 8,
 		buffers:  min(rest/4, defaultBuffers),
 		calls:    int(min(memory/(64<<10), defaultCalls)),

@@ -11,10 +11,10 @@ const mib = 1 << 20
 func TestMemoryIsDividedAmongTheParts(t *testing.T) {
 	for memory, want := range map[int64]shares{
 		0:          {},
-		MinMemory:  {cache: 16 * mib, memTable: 2 * mib, recent: 8 * mib, logs: 8 * mib, writes: 8 * mib, buffers: 16 * mib, calls: 2048},
-		256 * mib:  {cache: 48 * mib, memTable: 6 * mib, recent: 24 * mib, logs: 24 * mib, writes: 24 * mib, buffers: 48 * mib, calls: 4096},
-		1024 * mib: {cache: 240 * mib, memTable: 30 * mib, recent: 120 * mib, logs: 120 * mib, writes: 120 * mib, buffers: 240 * mib, calls: 16384},
-		8192 * mib: {cache: 2032 * mib, memTable: 64 * mib, recent: 1016 * mib, logs: 1016 * mib, writes: 1016 * mib, buffers: 512 * mib, calls: 32768},
+		MinMemory:  {cache: 16 * mib, memTable: 2 * mib, recent: 8 * mib, logs: 8 * mib, windows: 2 * mib, writes: 8 * mib, buffers: 16 * mib, calls: 2048},
+		256 * mib:  {cache: 48 * mib, memTable: 6 * mib, recent: 24 * mib, logs: 24 * mib, windows: 6 * mib, writes: 24 * mib, buffers: 48 * mib, calls: 4096},
+		1024 * mib: {cache: 240 * mib, memTable: 30 * mib, recent: 120 * mib, logs: 120 * mib, windows: 30 * mib, writes: 120 * mib, buffers: 240 * mib, calls: 16384},
+		8192 * mib: {cache: 2032 * mib, memTable: 64 * mib, recent: 1016 * mib, logs: 1016 * mib, windows: 254 * mib, writes: 1016 * mib, buffers: 512 * mib, calls: 32768},
 	} {
 		if got := divide(memory); got != want {
 			t.Errorf("%d MiB: got %+v, want %+v", memory/mib, got, want)

@@ -120,7 +120,8 @@ func (n *Node) assemble(ctx context.Context, seedKeys *kvpb.GossipKeys) (p *part
 		OpenLog: n.cfg.logFor, Timing: n.cfg.Timing.Raft, Compaction: n.cfg.Storage.Compaction,
 		MemTable: n.cfg.Storage.MemTable, CausalLog: n.cfg.Storage.CausalLog, Clock: n.cfg.Clock,
 		Recent: recent.NewBudget(n.cfg.Storage.KeyCaches), MemoryLogs: &ap.LogBudget{Bytes: n.cfg.Storage.MemoryLogs},
-		Manage: p.manage, Gate: p.gate, Alive: p.members.Has,
+		Windows: &ap.WindowBudget{Bytes: n.cfg.Storage.Windows},
+		Manage:  p.manage, Gate: p.gate, Alive: p.members.Has,
 		Changed: n.refresh, Counters: &n.metrics.replicas, Tap: n.cfg.Tap, Logger: n.cfg.Logger,
 	})
 	if err != nil {

@@ -75,7 +75,7 @@ func (s *peer) Stream(stream grpc.BidiStreamingServer[kvpb.StreamFrame, kvpb.Str
 	}
 	if err := stream.Send(&kvpb.StreamFrame{
 		Cluster: hello.GetCluster(), KeyspaceId: hello.GetKeyspaceId(), Shard: hello.GetShard(),
-		From: hello.GetTo(), To: hello.GetFrom(),
+		From: hello.GetTo(), To: hello.GetFrom(), ObeysLimits: true,
 	}); err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
-	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
@@ -138,34 +137,45 @@ func (s *PeerStream) Close() { s.cancel() }
 // Stream opens a stream to the replica on node to, and waits for its answer. The stream ends with
 // ctx. The caller must close it.
 func (g Peers) Stream(ctx context.Context, to string) (*PeerStream, error) {
-	cc, err := g.pool.conn(connKey{node: to, streams: true})
-	if err != nil {
-		return nil, err
+	for {
+		last, known := g.pool.obeysLimits.Load(to)
+		wide := !known || last.(bool) // a release up to 0.8.0 would fill the wide window of each stream
+		s, obeysLimits, err := g.open(ctx, connKey{node: to, streams: true, wide: wide})
+		if err != nil || obeysLimits == wide {
+			return s, err
+		}
+		s.Close()
+		g.pool.obeysLimits.Store(to, obeysLimits)
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	stream, err := g.pool.open(ctx, cc, to, g.group)
-	if err != nil {
-		cancel()
-		return nil, err
-	}
-	return &PeerStream{frames: frames{stream}, cancel: cancel}, nil
 }
 
-func (p *Pool) open(ctx context.Context, cc *grpc.ClientConn, to string, group store.GroupID) (kvpb.Peer_StreamClient, error) {
+// open opens a stream on a connection, and reports whether the peer obeys the limits of this node's replica.
+func (g Peers) open(ctx context.Context, key connKey) (_ *PeerStream, obeysLimits bool, err error) {
+	p, to := g.pool, key.node
+	cc, err := p.conn(key)
+	if err != nil {
+		return nil, false, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer func() {
+		if err != nil {
+			cancel()
+		}
+	}()
 	stream, err := kvpb.NewPeerClient(cc).Stream(ctx)
 	if err != nil {
-		return nil, protocol.FromStatus(err)
+		return nil, false, protocol.FromStatus(err)
 	}
 	// If Send fails, the error is io.EOF, and Recv returns the reason.
-	_ = stream.Send(&kvpb.StreamFrame{Cluster: p.cluster, KeyspaceId: group.Keyspace, Shard: group.Shard, From: p.self, To: to})
+	_ = stream.Send(&kvpb.StreamFrame{Cluster: p.cluster, KeyspaceId: g.group.Keyspace, Shard: g.group.Shard, From: p.self, To: to})
 	hello, err := stream.Recv()
 	if err != nil {
-		return nil, protocol.FromStatus(err)
+		return nil, false, protocol.FromStatus(err)
 	}
 	if hello.GetFrom() != to || hello.GetCluster() != p.cluster {
-		return nil, stranger(to, hello.GetFrom())
+		return nil, false, stranger(to, hello.GetFrom())
 	}
-	return stream, nil
+	return &PeerStream{frames: frames{stream}, cancel: cancel}, hello.GetObeysLimits(), nil
 }
 
 func stranger(asked, answered string) error {

@@ -39,6 +39,8 @@ type Pool struct {
 	work sync.WaitGroup
 
 	transfers sync.Map // of *liveconn.Transfers, by connKey
+	// obeysLimits has what each node last said when a stream was opened. It selects the connection for the next one.
+	obeysLimits sync.Map
 
 	mu     sync.Mutex
 	conns  map[connKey]*grpc.ClientConn
@@ -51,6 +53,8 @@ type Pool struct {
 type connKey struct {
 	node    string
 	streams bool
+	// wide selects protocol.ReplicationWindow, for streams whose senders obey the limits of the receiving replica.
+	wide bool
 }
 
 // NewPool returns a pool for the node self of the cluster. Without a cluster it can only use Admin.
@@ -77,7 +81,12 @@ func (p *Pool) conn(key connKey) (*grpc.ClientConn, error) {
 	if cc := p.conns[key]; cc != nil {
 		return cc, nil
 	}
-	cc, err := protocol.Dial(key.node, p.dials.Server, protocol.WithTransfers(p.transfersOf(key)))
+	options := []grpc.DialOption{protocol.WithTransfers(p.transfersOf(key))}
+	if key.wide {
+		options = append(options,
+			grpc.WithStaticStreamWindowSize(protocol.ReplicationWindow), grpc.WithStaticConnWindowSize(protocol.ReplicationWindow))
+	}
+	cc, err := protocol.Dial(key.node, p.dials.Server, options...)
 	if err != nil {
 		return nil, &store.Error{Code: store.Invalid, Op: "peer", Msg: fmt.Sprintf("node %q cannot be dialled", key.node), Cause: err}
 	}
@@ -94,6 +103,7 @@ func (p *Pool) StreamTransfers(node string) *liveconn.Transfers {
 }
 
 func (p *Pool) transfersOf(key connKey) *liveconn.Transfers {
+	key.wide = false // a stream may be on either connection
 	t, _ := p.transfers.LoadOrStore(key, new(liveconn.Transfers))
 	return t.(*liveconn.Transfers)
 }

@@ -104,7 +104,7 @@ type puller struct {
 	e      *Endpoint
 	ctx    context.Context // ends with the stream
 	peer   string
-	stream Stream
+	stream *window
 	probes *probes
 	life   causal.Actor // of the peer
 
@@ -130,10 +130,12 @@ func (e *Endpoint) pullOnce(ctx context.Context, peer string) error {
 		p.transfers = e.cfg.Transfers(peer)
 	}
 	ends.Go(p.watch)
-	ends.Go(func() (err error) {
-		if p.stream, err = e.cfg.Dial(ctx, peer); err != nil {
+	ends.Go(func() error {
+		stream, err := e.cfg.Dial(ctx, peer)
+		if err != nil {
 			return err
 		}
+		p.stream = newWindow(stream, e.cfg.Windows)
 		ends.Go(p.acknowledge)
 		if err := p.greet(); err != nil {
 			return err
@@ -145,6 +147,9 @@ func (e *Endpoint) pullOnce(ctx context.Context, peer string) error {
 	})
 	err := ends.Wait()
 	p.dropSnapshot()
+	if p.stream != nil {
+		p.stream.release()
+	}
 	if p.ended != nil {
 		p.ended()
 	}
@@ -185,10 +190,12 @@ func (p *puller) noteReceived() {
 
 // greet receives the hello of the peer.
 func (p *puller) greet() error {
+	asked := time.Now()
 	hello, held, err := p.e.recvHello(p.stream, p.peer)
 	if err != nil {
 		return err
 	}
+	p.stream.answered(asked, time.Now())
 	have, _, _ := p.e.views.Peek() // empty if the replica has stopped
 	p.e.tracker.Lag.Heard(p.peer, held, have)
 	p.life = causal.Actor(hello.Actor)
@@ -321,6 +328,7 @@ func (p *puller) answered(frame *logpb.Entries, came time.Time) error {
 	if !ok {
 		return codec.Garbage("a response names the probe %d, which is not pending", frame.Probe)
 	}
+	p.stream.answered(asked, came)
 	p.e.tracker.Clocks.NoteReading(p.peer, frame.ClockMs, asked, came)
 	have, _, err := p.e.views.Peek()
 	if err != nil {
@@ -333,8 +341,8 @@ func (p *puller) answered(frame *logpb.Entries, came time.Time) error {
 	return nil
 }
 
-// acknowledge sends the vector of this replica: after every commit of entries from peers, and with
-// a probe at every heartbeat.
+// acknowledge sends the vector of this replica: after every commit of entries from peers, when the window
+// has opened, and with a probe at every heartbeat.
 func (p *puller) acknowledge() error {
 	placement := p.e.tracker.Current().Epoch
 	held, _, err := p.e.views.Latest()
@@ -375,6 +383,8 @@ func (p *puller) acknowledge() error {
 			probe = p.checkQueue() < backedUp
 			skipped = !probe && !skipped
 			due = !skipped
+		case <-p.stream.opened:
+			due = true
 		case <-wanted:
 			probe = true
 		case <-p.ctx.Done():
@@ -404,6 +414,7 @@ func (p *puller) ack(held *state.View, placement uint64, probe bool) error {
 			p.e.tracker.Fresh.Asking(p.peer, now)
 		}
 	}
+	ack.Limit = p.stream.announce() // after the time of the probe: see window.answered
 	p.tapSent(held, ack.Probe)
 	return send(p.stream, &logpb.Frame{Kind: &logpb.Frame_Ack{Ack: ack}})
 }

@@ -36,7 +36,7 @@ type Stream interface {
 }
 
 // Config configures an endpoint. Each field means the same as in the Config, the Peers or the Events of
-// package ap, and only Transfers, Alive and Pace may be nil.
+// package ap, and only Transfers, Alive, Pace and Windows may be nil.
 type Config struct {
 	Node   string
 	Policy store.Policy
@@ -52,6 +52,7 @@ type Config struct {
 	Transfers func(peer string) *liveconn.Transfers
 	Alive     func(peer string) bool
 	Pace      func(ctx context.Context, bytes int)
+	Windows   *WindowBudget
 
 	Connected             func(peer string)
 	Disconnected, Refused func(peer string, err error)

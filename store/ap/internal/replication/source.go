@@ -50,8 +50,9 @@ func (e *Endpoint) ServeStream(ctx context.Context, from string, number uint64, 
 	quiet := time.AfterFunc(sourceSilence, func() { cancel(ErrSilent) })
 	defer quiet.Stop()
 	ends, ctx := errgroup.WithContext(ctx)
-	src := &source{e: e, ctx: ctx, life: e.tracker.Actors.Own(), peer: from, stream: s, number: number, quiet: quiet, news: make(chan struct{}, 1)}
-	ends.Go(src.receive)
+	limited := newLimitedStream(ctx, s)
+	src := &source{e: e, ctx: ctx, life: e.tracker.Actors.Own(), peer: from, stream: limited, number: number, quiet: quiet, news: make(chan struct{}, 1)}
+	ends.Go(func() error { return src.receive(limited.setLimit) })
 	ends.Go(src.send)
 	err := src.watch()
 	if errors.As(err, new(codec.GarbageError)) {
@@ -80,8 +81,8 @@ func (s *source) watch() error {
 	}
 }
 
-// receive receives the hello, and then acknowledgements and probes.
-func (s *source) receive() error {
+// receive receives the hello, and then acknowledgements and probes. It passes their limits to setLimit.
+func (s *source) receive(setLimit func(uint64)) error {
 	hello, durable, err := s.e.recvHello(s.stream, s.peer)
 	if err != nil {
 		return err
@@ -120,6 +121,7 @@ func (s *source) receive() error {
 		if mutant.M33 {
 			s.e.counted(s.peer, causal.Actor(hello.Actor), durable)
 		}
+		setLimit(ack.Limit) // before the probe can be answered: see window.answered
 		s.heard(durable, ack.Closed, ack.Probe)
 	}
 }

@@ -50,6 +50,7 @@ type Config struct {
 	Recent     *recent.Budget   // for the indexes and caches of keys; may be nil
 	CausalLog  uint64           // bytes, of the log of an ap group
 	MemoryLogs *ap.LogBudget    // for all groups with durability memory; may be nil
+	Windows    *ap.WindowBudget // for the streams of all ap groups; may be nil
 	Clock      func() time.Time // the wall clock
 
 	// Manage runs beside each open replica, except that of the catalog, until ctx ends.

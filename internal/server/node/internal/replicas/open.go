@@ -115,7 +115,7 @@ func (h *Host) openReplica(id store.GroupID, k shard.Keyspace, p *pacer) (Replic
 		CompactActors: func() bool { return h.cfg.Version.Allows(clusterversion.CompactActors) },
 		Gate:          func() logpb.Gate { return h.cfg.Gate(id.Keyspace) },
 		Engine:        h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id)}, Clock: h.cfg.Clock,
-		Transfers: h.cfg.Pool.StreamTransfers, Alive: h.cfg.Alive, Pace: p.wait,
+		Transfers: h.cfg.Pool.StreamTransfers, Alive: h.cfg.Alive, Pace: p.wait, WindowBudget: h.cfg.Windows,
 		LogBytes: h.cfg.CausalLog, Recent: h.cfg.Recent, Rounds: &h.rounds, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 	}
 	if k.Durability == store.Memory {
