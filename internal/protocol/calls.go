@@ -78,17 +78,26 @@ func FrameOfCallAnswer(b []byte) (Frame, error) { return frameOf(responseFields,
 
 func frameOf(fields callFields, b []byte) (Frame, error) {
 	f := Frame{body: b}
-	err := eachField(b, func(number protowire.Number, kind protowire.Type, b []byte) (int, error) {
-		if kind != protowire.VarintType || number != fields.id && number != fields.timeout {
-			return protowire.ConsumeFieldValue(number, kind, b), nil
+	for len(b) > 0 {
+		number, kind, n := protowire.ConsumeTag(b)
+		if n < 0 {
+			return f, protowire.ParseError(n)
 		}
-		v, n := protowire.ConsumeVarint(b)
-		if number == fields.id {
-			f.ID = v
-		} else {
-			f.Timeout = time.Duration(v)
+		b = b[n:]
+		switch {
+		case kind == protowire.VarintType && number == fields.id:
+			f.ID, n = protowire.ConsumeVarint(b)
+		case kind == protowire.VarintType && number == fields.timeout:
+			var timeout uint64
+			timeout, n = protowire.ConsumeVarint(b)
+			f.Timeout = time.Duration(timeout)
+		default:
+			n = protowire.ConsumeFieldValue(number, kind, b)
 		}
-		return n, nil
-	})
-	return f, err
+		if n < 0 {
+			return f, protowire.ParseError(n)
+		}
+		b = b[n:]
+	}
+	return f, nil
 }

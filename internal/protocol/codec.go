@@ -325,24 +325,24 @@ func appendItem(b []byte, f wire.Field, item *store.Item) []byte {
 // parseItems reads the items of an answer, and returns false if one is not plain. Each item has memory of
 // its own, so that a caller who keeps a few does not keep their page.
 func parseItems(r *wire.Reader) ([]store.Item, bool) {
-	count := r.Count(1)
-	switch count {
-	case 0:
+	first := r.Bytes(1)
+	if first == nil {
 		return nil, true
-	case 1:
+	}
+	more := r.Count(1)
+	if more == 0 {
 		one := new(struct { // allocated together
 			item  [1]store.Item
 			value [1][]byte
 		})
-		return one.item[:], parseItem(r.Bytes(1), &one.item[0], one.value[:0])
+		return one.item[:], parseItem(first, &one.item[0], one.value[:0])
 	}
-	items := make([]store.Item, count)
-	for i := range items {
-		if !parseItem(r.Bytes(1), &items[i], nil) {
-			return nil, false
-		}
+	items := make([]store.Item, 1+more)
+	ok := parseItem(first, &items[0], nil)
+	for i := 1; ok && i < len(items); i++ {
+		ok = parseItem(r.Bytes(1), &items[i], nil)
 	}
-	return items, true
+	return items, ok
 }
 
 // parseItem fills in an empty item, and returns false if b is not plain. It appends the value to values.
@@ -398,8 +398,12 @@ func parseProof(b []byte, p *store.Proof) bool {
 	p.Group, errs[0] = groupOf(r.Name(2))
 	p.Role, p.Term = r.Name(3), r.Uint(4)
 	p.Vector = r.Name(5)
-	p.Asked, errs[1] = store.ParseLevel(r.Name(6))
-	p.Served, errs[2] = store.ParseLevel(r.Name(7))
+	asked, served := r.Name(6), r.Bytes(7)
+	p.Asked, errs[1] = store.ParseLevel(asked)
+	p.Served = p.Asked
+	if string(served) != asked {
+		p.Served, errs[2] = store.ParseLevel(string(served))
+	}
 	p.Waited, p.WaitedFor = time.Duration(r.Uint(8)), r.Name(9)
 	p.Staleness, p.Fresh = time.Duration(r.Uint(10)), r.Bool(11)
 	p.Degraded = r.Bool(12)

@@ -162,12 +162,13 @@ func (m Batch) encode() mem.BufferSlice {
 		return m[0].encode()
 	}
 	size := 0
-	for _, s := range m {
-		size += protowire.SizeTag(fieldMore) + protowire.SizeBytes(s.size())
+	for i := range m {
+		size += protowire.SizeTag(fieldMore) + protowire.SizeBytes(m[i].size())
 	}
 	pooled := buffers.Get(size)
 	b := (*pooled)[:0]
-	for _, s := range m {
+	for i := range m {
+		s := &m[i]
 		b = protowire.AppendTag(b, fieldMore, protowire.BytesType)
 		b = protowire.AppendVarint(b, uint64(s.size()))
 		b = s.appendTo(b)
@@ -220,7 +221,7 @@ func (fs *Frames) decode(data mem.BufferSlice) error {
 	clear(fs.List)
 	*fs = Frames{List: fs.List[:0]}
 	var one Frame
-	if err := fs.parse(&one, buffer.ReadOnlyData()); err != nil {
+	if err := one.parse(buffer.ReadOnlyData(), fs); err != nil {
 		return err
 	}
 	if len(fs.List) == 0 {
@@ -233,37 +234,32 @@ func (fs *Frames) decode(data mem.BufferSlice) error {
 	return nil
 }
 
-// parse parses a message. one gets the fields that belong to no batch.
-func (fs *Frames) parse(one *Frame, b []byte) error {
-	return eachField(b, func(number protowire.Number, kind protowire.Type, b []byte) (int, error) {
-		switch {
-		case number == fieldMore && kind == protowire.BytesType:
-			body, n := protowire.ConsumeBytes(b)
-			if len(fs.List) == maxBatch {
-				return n, fmt.Errorf("more than %d calls in one message", maxBatch)
-			}
-			var f Frame
-			err := f.parse(body)
-			fs.List = append(fs.List, f)
-			return n, err
-		case number == fieldBatches && kind == protowire.VarintType:
-			v, n := protowire.ConsumeVarint(b)
-			fs.Batches = v != 0
-			return n, nil
-		}
-		return one.field(number, kind, b)
-	})
-}
-
-// eachField calls take with each field of a message. take returns the length of the field.
-func eachField(b []byte, take func(protowire.Number, protowire.Type, []byte) (int, error)) error {
+// parse sets the fields of f from a message, and adds the frames of a batch to outer. outer is nil for a message
+// within a batch. Unknown fields, perhaps of a later release, are skipped.
+func (f *Frame) parse(b []byte, outer *Frames) error {
 	for len(b) > 0 {
 		number, kind, n := protowire.ConsumeTag(b)
 		if n < 0 {
 			return protowire.ParseError(n)
 		}
 		b = b[n:]
-		n, err := take(number, kind, b)
+		var err error
+		switch kind {
+		case protowire.VarintType:
+			var v uint64
+			v, n = protowire.ConsumeVarint(b)
+			err = f.setNumber(number, v, outer)
+		case protowire.BytesType:
+			var body []byte
+			body, n = protowire.ConsumeBytes(b)
+			if number >= 2 && number <= 5 {
+				f.Kind, f.body = Kind(number), body
+			} else if number == fieldMore && outer != nil {
+				err = outer.add(body)
+			}
+		default:
+			n = protowire.ConsumeFieldValue(number, kind, b)
+		}
 		if n < 0 {
 			return protowire.ParseError(n)
 		}
@@ -275,31 +271,30 @@ func eachField(b []byte, take func(protowire.Number, protowire.Type, []byte) (in
 	return nil
 }
 
-func (f *Frame) parse(b []byte) error {
-	return eachField(b, f.field)
+var errNegativeTimeout = errors.New("the timeout is negative")
+
+// setNumber takes a varint field for parse.
+func (f *Frame) setNumber(number protowire.Number, v uint64, outer *Frames) error {
+	switch {
+	case number == fieldID:
+		f.ID = v
+	case number == fieldTimeout && int64(v) < 0:
+		return errNegativeTimeout
+	case number == fieldTimeout:
+		f.Timeout = time.Duration(v)
+	case number == fieldBatches && outer != nil:
+		outer.Batches = v != 0
+	}
+	return nil
 }
 
-// field parses the first field of b and returns its length. Unknown fields, perhaps of a later
-// release, are skipped.
-func (f *Frame) field(number protowire.Number, kind protowire.Type, b []byte) (int, error) {
-	switch {
-	case kind == protowire.VarintType && number == fieldID:
-		id, n := protowire.ConsumeVarint(b)
-		f.ID = id
-		return n, nil
-	case kind == protowire.VarintType && number == fieldTimeout:
-		timeout, n := protowire.ConsumeVarint(b)
-		f.Timeout = time.Duration(timeout)
-		if f.Timeout < 0 {
-			return n, errors.New("the timeout is negative")
-		}
-		return n, nil
-	case kind == protowire.BytesType && number >= 2 && number <= 5:
-		body, n := protowire.ConsumeBytes(b)
-		f.Kind, f.body = Kind(number), body
-		return n, nil
+// add parses a message within a batch.
+func (fs *Frames) add(b []byte) error {
+	if len(fs.List) == maxBatch {
+		return fmt.Errorf("more than %d calls in one message", maxBatch)
 	}
-	return protowire.ConsumeFieldValue(number, kind, b), nil
+	fs.List = append(fs.List, Frame{})
+	return fs.List[len(fs.List)-1].parse(b, nil)
 }
 
 // Encoded is the encoded answer to a unary call. It must be sent once, or freed.

@@ -54,9 +54,7 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (store.Result, err
 		r.tracker.Acks.Awaited.Add(1)
 		defer r.tracker.Acks.Awaited.Add(-1)
 	}
-	stop := deadline.ExtendWhile(ctx, func(began time.Time) bool { return r.applier.Commits.Advancing(began, stall.Timeout) })
 	did, err := r.applier.Write(ctx, w)
-	stop()
 	if err != nil {
 		return r.refusedResult(did, err), r.annotate(op, err)
 	}

@@ -58,7 +58,7 @@ func (k *Call) steer(ctx context.Context) bool {
 		return true
 	}
 	need := k.trustingNeed()
-	if router.Node(r.nodes[r.tried]).Standing(&need, k.clock.Now).Ready {
+	if router.Node(r.nodes[r.tried]).Ready(&need, k.clock.Now) {
 		return true
 	}
 	if k.attempts > 0 {
@@ -118,7 +118,7 @@ func (k *Call) askWithEvidence(ctx context.Context, need *health.Need) error {
 		defer time.AfterFunc(minWait, func() { discovery.PingExpired(nodes, later) }).Stop()
 		return k.ask(ctx)
 	}
-	if n.Standing(&health.Need{Class: need.Class, Since: need.Since, MayGuess: k.attempts == 1}, k.began).Ready {
+	if n.Ready(&health.Need{Class: need.Class, Since: need.Since, MayGuess: k.attempts == 1}, k.began) {
 		discovery.Ping(k.Node) // for the next writes
 		return k.ask(ctx)
 	}

@@ -57,6 +57,13 @@ func (n *Node) Standing(need *Need, at time.Time) Standing {
 	return rank(&n.record, need, at)
 }
 
+// Ready returns only that part of the Standing, which usually does not depend on the age of the evidence.
+func (n *Node) Ready(need *Need, at time.Time) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.isSafeGuess(need) || rank(&n.record, need, at).Ready
+}
+
 // Assess returns the rank of the node, whether its circuit diverts the call, and whether it is time for a ping that
 // finds out if the node is back. It ranks the node only after a failure or a report.
 func (n *Node) Assess(need *Need, now time.Time) (r Rank, diverted, pingDue bool) {

@@ -74,16 +74,20 @@ func rank(r *record, need *Need, now time.Time) Standing {
 	}
 	s.Current = isEvidence(evidence, need.Since, now)
 	switch {
-	case s.Current || own:
+	case s.Current || own || r.isSafeGuess(need):
 		s.Ready = true
 	case unable || !need.MayGuess:
-	case need.Class&Binds == 0:
-		s.Ready = r.near || !r.respondedAt.IsZero()
-	case !majority: // a wrong guess leaves the outcome of this write unknown
+	case need.Class&Binds != 0 && !majority: // a wrong guess leaves the outcome of this write unknown
 		overdue := !r.pingBegan.IsZero() && now.Sub(r.pingBegan) > r.roundTrip
 		s.Ready = !overdue && within(presumedFor, r.reachedAt, now)
 	}
 	return s
+}
+
+// isSafeGuess reports whether the node is ready however old the evidence is, because the call can still move to another.
+func (r *record) isSafeGuess(need *Need) bool {
+	mayMove := need.MayGuess && need.Class&Binds == 0
+	return mayMove && r.silentAt.IsZero() && !r.reportedUnable(need) && (r.near || !r.respondedAt.IsZero())
 }
 
 // rankFor returns the rank alone, which is all that the order of a call's nodes needs.

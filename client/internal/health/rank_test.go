@@ -88,6 +88,9 @@ func TestRank(t *testing.T) {
 			for _, need := range needs {
 				n := replay(t, need.Class, history)
 				s := rank(&n.record, &need, time.Now())
+				if ready := n.Ready(&need, time.Now()); ready != s.Ready {
+					t.Errorf("after %q: Ready is %v for %+v, unlike the standing", history, ready, need)
+				}
 				got = append(got, "GSUQ"[s.Rank:s.Rank+1]+map[bool]string{true: "c"}[s.Current]+map[bool]string{true: "r"}[s.Ready])
 			}
 			if !slices.Equal(got, strings.Fields(want)) {

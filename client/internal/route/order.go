@@ -127,51 +127,68 @@ type place struct {
 	rank     health.Rank
 	distance distance
 	lot      int
+	// index is that of the node in the argument of Order.
+	index int
 }
 
-func (a place) nearerThan(b place) bool {
+func (a *place) nearerThan(b *place) bool {
 	return a.distance < b.distance || (a.distance == b.distance && a.lot < b.lot)
 }
 
-func (a place) before(b place) bool { return a.rank < b.rank || (a.rank == b.rank && a.nearerThan(b)) }
+func (a *place) before(b *place) bool {
+	return a.rank < b.rank || (a.rank == b.rank && a.nearerThan(b))
+}
 
 // Order appends the nodes to out, which is empty, in the order in which a call tries them: by rank, and within a rank
 // the one given as first, the near one, the others by distance, and those whose circuits divert the call. It also
 // returns the nodes that the caller must ping, and the node that only its rank keeps from being first, or nil.
 func (r *Router) Order(out []string, need *health.Need, nodes []string, first string, now time.Time) (_, due []string, skipped *health.Node) {
-	places := make([]place, 0, 8)
-	var preferred place
+	places := slices.Grow(make([]place, 0, 5), len(nodes))[:len(nodes)]
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for i, node := range nodes {
-		p := r.state(node)
-		rank, diverted, pingDue := p.Assess(need, now)
-		if pingDue {
-			due = append(due, node)
+	for i := range places {
+		places[i].index = i
+		if r.locate(&places[i], nodes[i], first, need, now) {
+			due = append(due, nodes[i])
 		}
-		at := place{rank, p.distance, p.lot}
-		if node == r.entry {
-			at.lot = -1
-		}
-		if node == first {
-			at.distance = chosen
-		} else if diverted {
-			at.distance += farthest
-		}
-		if i == 0 || at.nearerThan(preferred) {
-			preferred, skipped = at, p.Node
-		}
-		out, places = append(out, ""), append(places, place{})
-		j := i
-		for ; j > 0 && at.before(places[j-1]); j-- { // a group has few members
-			out[j], places[j] = out[j-1], places[j-1]
-		}
-		out[j], places[j] = node, at
 	}
-	if skipped != nil && preferred == places[0] {
-		skipped = nil
+	sortPlaces(places)
+	nearest := 0
+	for i := range places {
+		out = append(out, nodes[places[i].index])
+		if places[i].nearerThan(&places[nearest]) {
+			nearest = i
+		}
+	}
+	if nearest > 0 {
+		skipped = r.state(out[nearest]).Node
 	}
 	return out, due, skipped
+}
+
+// locate sets the place of a node, and reports whether the caller of Order must ping it. It must be called with mu held.
+func (r *Router) locate(at *place, node, first string, need *health.Need, now time.Time) (pingDue bool) {
+	p := r.state(node)
+	rank, diverted, pingDue := p.Assess(need, now)
+	at.rank, at.distance, at.lot = rank, p.distance, p.lot
+	if node == r.entry {
+		at.lot = -1
+	}
+	if node == first {
+		at.distance = chosen
+	} else if diverted {
+		at.distance += farthest
+	}
+	return pingDue
+}
+
+// sortPlaces is an insertion sort. For the few members of a group it takes a fraction of the time of package slices.
+func sortPlaces(places []place) {
+	for i := 1; i < len(places); i++ {
+		for j := i; j > 0 && places[j].before(&places[j-1]); j-- {
+			places[j], places[j-1] = places[j-1], places[j]
+		}
+	}
 }
 
 // Hosts caches, for each ap group, a node that has the writes of a session which the nearest node may lack. The

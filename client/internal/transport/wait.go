@@ -142,9 +142,9 @@ func (w *Wait) watched(ctx, call context.Context) (_ context.Context, end func()
 // Due returns when Check must be called next; zero: never.
 func (w *Wait) Due(ctx context.Context) time.Time {
 	at := w.deadline(ctx)
-	for _, other := range [...]time.Time{w.LateAt, w.pollAt} {
+	for _, other := range [...]*time.Time{&w.LateAt, &w.pollAt} {
 		if !other.IsZero() && (at.IsZero() || other.Before(at)) {
-			at = other
+			at = *other
 		}
 	}
 	return at

@@ -23,7 +23,6 @@ import (
 	"iter"
 	"slices"
 	"sort"
-	"strings"
 
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -67,13 +66,15 @@ type encoding struct {
 	bytes   []byte
 }
 
-// progress holds the numbers up to which one component of a group was read and written. At least one of them
-// is above zero.
+// progress is how far a session has read and written one sequence of a group's writes.
 type progress struct {
-	group       store.GroupID
-	id          uint64
+	group store.GroupID
+	// id names the sequence. On ap it is an actor. On cp it is the group's epoch.
+	id uint64
+	// read and write are the N of a dot, or a revision. At least one is above zero.
 	read, write uint64
-	signature   uint64 // of the larger number, or 0
+	// signature is a node's proof that the larger number exists, or 0.
+	signature uint64
 }
 
 func (m progress) append(b []byte) []byte {
@@ -128,7 +129,7 @@ func (v vector) groups() iter.Seq2[store.GroupID, []progress] {
 	}
 }
 
-// Read adds an answer that the entry covers.
+// Read records that the session has read the state of a group that entry describes.
 func (t *Token) Read(group store.GroupID, entry store.Entry) error {
 	components, err := DecodeEntry(entry)
 	for _, c := range components {
@@ -137,7 +138,7 @@ func (t *Token) Read(group store.GroupID, entry store.Entry) error {
 	return err
 }
 
-// Wrote adds an acknowledged write that the entry covers.
+// Wrote records an acknowledged write of the session, which entry covers.
 func (t *Token) Wrote(group store.GroupID, entry store.Entry) error {
 	components, err := DecodeEntry(entry)
 	for _, c := range components {
@@ -362,12 +363,41 @@ func parse(s string, limit int) (Token, error) {
 
 func header(form byte, cluster string, epoch uint64) ([]byte, error) {
 	const usualSize = 96 // of a token or a context
-	b, err := hex.AppendDecode(append(make([]byte, 0, usualSize), form), []byte(cluster))
-	if err != nil || len(cluster) != 32 || strings.ToLower(cluster) != cluster {
+	b, ok := appendCluster(append(make([]byte, 0, usualSize), form), cluster)
+	if !ok {
 		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the cluster id %.40q is not 32 lower-case hex digits", cluster)}
 	}
 	return binary.AppendUvarint(b, epoch), nil
 }
+
+// appendCluster appends the bytes of a cluster ID, and reports whether it has 32 lower-case hex digits.
+func appendCluster(b []byte, cluster string) (_ []byte, ok bool) {
+	var id [16]byte
+	if len(cluster) != 2*len(id) {
+		return nil, false
+	}
+	for i := range id {
+		high, low := digitValues[cluster[2*i]], digitValues[cluster[2*i+1]]
+		if high|low == noDigit {
+			return nil, false
+		}
+		id[i] = high<<4 | low
+	}
+	return append(b, id[:]...), true
+}
+
+const noDigit = 0xff
+
+// digitValues has the value of each lower-case hex digit, and noDigit for other bytes.
+var digitValues = func() (values [256]byte) {
+	for c := range values {
+		values[c] = noDigit
+	}
+	for value, c := range "0123456789abcdef" {
+		values[c] = byte(value)
+	}
+	return values
+}()
 
 func seal(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))

@@ -3,6 +3,7 @@ package token
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -178,6 +179,25 @@ func TestTokenOfFiveActorsIsSmall(t *testing.T) {
 	must(t, err)
 	if len(b) > 128 {
 		t.Errorf("it has %d bytes, the limit is 128", len(b))
+	}
+}
+
+func TestClusterIDHasOnlyLowerCaseHexDigits(t *testing.T) {
+	for c := range 256 {
+		for _, at := range []int{0, 31} {
+			id := []byte(cluster)
+			id[at] = byte(c)
+			want, _ := hex.DecodeString(string(id))
+			got, ok := appendCluster(nil, string(id))
+			if valid := hex.EncodeToString(want) == string(id); ok != valid || (ok && !slices.Equal(got, want)) {
+				t.Errorf("%q: got %x, %v", id, got, ok)
+			}
+		}
+	}
+	for _, id := range []string{"", cluster[2:], cluster + "00"} {
+		if _, ok := appendCluster(nil, id); ok {
+			t.Errorf("%q is accepted", id)
+		}
 	}
 }
 

@@ -130,6 +130,9 @@ func (q *requests) drop(s *session, n int, forget func(session, number uint64)) 
 }
 
 func (s *session) search(number uint64) (int, bool) {
+	if n := len(s.answers); n == 0 || s.answers[n-1].number < number { // as for most new requests
+		return n, false
+	}
 	return slices.BinarySearchFunc(s.answers, number, func(a answer, n uint64) int { return cmp.Compare(a.number, n) })
 }
 

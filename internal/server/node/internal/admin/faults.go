@@ -30,7 +30,12 @@ func (f *Faults) Disk(fs vfs.FS) vfs.FS {
 
 // Clock returns now with the offset that Skew sets.
 func (f *Faults) Clock(now func() time.Time) func() time.Time {
-	return func() time.Time { return now().Add(time.Duration(f.skew.Load())) }
+	return func() time.Time {
+		if skew := f.skew.Load(); skew != 0 {
+			return now().Add(time.Duration(skew))
+		}
+		return now()
+	}
 }
 
 // SetFaults replaces the fault rules of this node's links.
