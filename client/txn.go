@@ -148,8 +148,8 @@ func (f Fence) result(keyspace string, c store.Command, r store.Result, err erro
 // fence did not hold.
 func fencedTxnOf(f Fence, c store.Command) (*store.Txn, error) {
 	t := &store.Txn{If: []store.Compare{CreatedAt(f.Key, f.Revision)}}
-	switch c.Op {
-	case store.Transact:
+	switch {
+	case c.Op == store.Transact:
 		for _, s := range c.Txn.Else {
 			if s.Op != store.Get {
 				return nil, invalid("a fenced transaction cannot write in its Else, which also runs when the fencing token is stale", "a second transaction, fenced as well")
@@ -158,7 +158,7 @@ func fencedTxnOf(f Fence, c store.Command) (*store.Txn, error) {
 		t.If = append(t.If, c.Txn.If...)
 		t.Then = c.Txn.Then
 		t.Else = append(append(t.Else, c.Txn.Else...), GetStep(f.Key))
-	case store.Put, store.Delete, store.Increment, store.SetTTL, store.RemoveTTL:
+	case c.Op.Has(store.OpIsStep | store.OpNeedsWrite):
 		if c.Context != nil || c.Blind || c.InheritExpiry || c.Field != "" || c.W != store.WDefault {
 			return nil, invalid("a fenced write has no w, no context, no inherited expiry time and no member or field, and is not blind", "")
 		}

@@ -12,6 +12,9 @@ func (c Command) Check() error {
 	if err := c.checkOnly(); err != nil {
 		return err
 	}
+	if c.Op.writesKey() {
+		return c.checkKey()
+	}
 	switch c.Op {
 	case OpenSession:
 		return nil
@@ -20,8 +23,6 @@ func (c Command) Check() error {
 			return &Error{Code: Invalid, Msg: "a close-session names a session, and no request of it"}
 		}
 		return nil
-	case Put, Delete, Increment, SetTTL, RemoveTTL:
-		return c.checkKey()
 	case Transact:
 		return c.Txn.check()
 	case DeletePrefix:
@@ -49,7 +50,7 @@ func (c *Command) checkOnly() error {
 // unusedField returns the first field that is set although the operation does not use it, or "".
 func (c *Command) unusedField() string {
 	put := c.Op == Put
-	keyed := put || c.Op == Delete || c.Op == Increment || c.Op == SetTTL || c.Op == RemoveTTL
+	keyed := put || c.Op.writesKey()
 	switch {
 	case c.Delta != 0 && c.Op != Increment:
 		return "delta"
@@ -221,9 +222,7 @@ func (x Compare) check() error {
 }
 
 func (s Step) check() error {
-	switch s.Op {
-	case Get, Put, Delete, Increment, SetTTL, RemoveTTL:
-	default:
+	if !s.Op.Has(OpIsStep) {
 		return &Error{Code: Invalid, Msg: "a transaction has no step " + s.Op.String(), Try: "get, put, delete, incr, set-ttl or remove-ttl"}
 	}
 	c := Command{Op: s.Op, Key: s.Key, Value: s.Value, Delta: s.Delta, Lease: s.Lease, TTL: s.TTL, KeepTTL: s.KeepTTL}

@@ -51,14 +51,6 @@ const (
 	RemoveTTL
 )
 
-var opNames = names[Op]{
-	Put: "put", Delete: "delete", OpenSession: "open-session", Increment: "incr", Transact: "txn",
-	Grant: "lease-grant", KeepAlive: "lease-keepalive", Revoke: "lease-revoke", Get: "get",
-	CloseSession: "close-session", DeletePrefix: "delete-prefix", SetTTL: "set-ttl", RemoveTTL: "remove-ttl",
-}
-
-func (o Op) String() string { return opNames.format(o, "op") }
-
 // Command is one write to one group.
 //
 // On cp these are Unsupported at cluster version 1: SetTTL, RemoveTTL, KeepTTL, the

@@ -24,5 +24,6 @@
 // Applications do not need these. A [Replica] is one node's copy of one group, with its [Status], and with [Changes] and
 // [Change] for its watches. [ReadBatch] and [ReadIndex] let strong reads share their work. A [Request] identifies a
 // repeated write. [Entry] and [Deps] are the parts of a session that a replica sees. Leave fields of these types empty
-// in a Query, a WatchQuery or a Command, except for Command.Context: the client and the nodes set them.
+// in a Query, a WatchQuery or a Command, except for Command.Context: the client and the nodes set them. An [OpProperty]
+// tells them how to treat a command.
 package store

@@ -136,21 +136,22 @@ func versionsOf(item store.Item) (versions []Version) {
 func (c *Call) Write(cmd store.Command, fenced bool) (done func(store.Result, error)) {
 	w := &Write{Outcome: store.Unclear, Replaces: string(cmd.Context), Blind: cmd.Blind}
 	steps := []store.Step{{Op: cmd.Op, Key: cmd.Key, Value: cmd.Value, Lease: cmd.Lease, TTL: cmd.TTL}}
-	switch cmd.Op {
-	case store.Transact:
+	switch {
+	case cmd.Op == store.Transact:
 		steps = slices.Concat(cmd.Txn.Then, cmd.Txn.Else)
-	case store.DeletePrefix:
+	case cmd.Op.Has(store.OpChangesRange):
 		c.log.Untrack(c.Keyspace, cmd.Prefix, "DeletePrefix")
 	}
 	c.log.update(func(now Moment) {
 		for _, s := range steps {
-			if changesValue(s.Op) {
+			switch {
+			case s.Op.Has(store.OpChangesValue):
 				w.Changes = append(w.Changes, Change{s.Op, s.Key, cmd.Field, preview(s.Value)})
-			}
-			if s.Op == store.SetTTL || s.Op == store.RemoveTTL {
+				if s.TTL != 0 || s.Lease != 0 {
+					c.log.untrack(Untracked{c.Keyspace, s.Key, false, now.Time + s.TTL, "its TTL or lease may have expired"})
+				}
+			case s.Op.Has(store.OpIsStep | store.OpNeedsWrite): // the value stays, with a new revision
 				c.log.untrack(Untracked{c.Keyspace, s.Key, false, now.Time, "a change of its TTL"})
-			} else if changesValue(s.Op) && (s.TTL != 0 || s.Lease != 0) {
-				c.log.untrack(Untracked{c.Keyspace, s.Key, false, now.Time + s.TTL, "its TTL or lease may have expired"})
 			}
 		}
 		c.Writes = append(c.Writes, w)
@@ -171,10 +172,6 @@ func (c *Call) Write(cmd store.Command, fenced bool) (done func(store.Result, er
 	}
 }
 
-func changesValue(op store.Op) bool {
-	return op == store.Put || op == store.Delete || op == store.Increment
-}
-
 // replay records what a transaction has read before it changed a key, and returns its last change of each key.
 func (c *Call) replay(txn *store.Txn, r store.Result) (changes []Change) {
 	steps := txn.Else
@@ -186,7 +183,7 @@ func (c *Call) replay(txn *store.Txn, r store.Result) (changes []Change) {
 		if s.Op == store.Increment {
 			s.Value = r.Steps[i].Value
 		}
-		if changesValue(s.Op) {
+		if s.Op.Has(store.OpChangesValue) {
 			changes = append(slices.DeleteFunc(changes, sameKey), Change{Op: s.Op, Key: s.Key, Value: preview(s.Value)})
 		} else if s.Op == store.Get && !slices.ContainsFunc(changes, sameKey) {
 			c.addGet(s.Key, r.Steps[i], r.Proof)

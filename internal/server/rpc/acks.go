@@ -42,7 +42,7 @@ type ack struct {
 // unfinished is the end of a write that is in progress, or whose outcome is unknown.
 const unfinished time.Duration = -1
 
-// anyKey is the key under which a DeletePrefix is logged. No real key is empty.
+// anyKey is the key under which a change of a range is logged. No real key is empty.
 const anyKey = ""
 
 func hashOfKey(group store.GroupID, key string) uint64 {
@@ -53,11 +53,10 @@ func hashOfKey(group store.GroupID, key string) uint64 {
 func writtenKeys(c *store.Command, r *store.Result) iter.Seq2[string, bool] {
 	return func(yield func(string, bool) bool) {
 		visit := func(op store.Op, key string, ran, found bool) bool {
-			writes := op == store.Put || op == store.Increment || op == store.Delete
-			return !writes || yield(key, ran && (found || op != store.Delete))
+			return !op.Has(store.OpChangesValue) || yield(key, ran && (found || op != store.Delete))
 		}
 		switch {
-		case c.Op == store.DeletePrefix:
+		case c.Op.Has(store.OpChangesRange):
 			yield(anyKey, false)
 		case c.Txn == nil:
 			visit(c.Op, c.Key, true, r.Found)

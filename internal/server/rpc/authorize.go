@@ -123,14 +123,13 @@ func (s *kv) authorizeWatch(ctx context.Context, at *place, user string, r keyin
 	return s.cfg.authorize(ctx, user, auth.Read, of)
 }
 
-// rightsOf returns the rights that an operation needs to its key. The default is both rights, because
-// an answer may show the value, as that to an increment does.
+// rightsOf returns the permissions that an operation needs. An unknown operation needs both.
 func rightsOf(op store.Op) auth.Rights {
-	switch op {
-	case store.Get:
-		return auth.Read
-	case store.Put, store.Delete, store.SetTTL, store.RemoveTTL:
+	switch read, write := op.Has(store.OpNeedsRead), op.Has(store.OpNeedsWrite); {
+	case write && !read:
 		return auth.Write
+	case read && !write:
+		return auth.Read
 	}
 	return auth.Read | auth.Write
 }
@@ -158,17 +157,17 @@ func (s *kv) authorizeKeys(ctx context.Context, at *place, user string, c *store
 		of.Key = key
 		return s.cfg.authorize(ctx, user, need, of)
 	}
-	switch c.Op {
-	case store.Transact:
-		return eachKey(c.Txn, allow)
-	case store.DeletePrefix:
-		of.Range = scan.RangeOf(store.Query{Prefix: c.Prefix})
-		return cmp.Or(s.cfg.authorize(ctx, user, auth.Write, of), eachKey(c.Txn, allow))
-	case store.OpenSession, store.CloseSession, store.Grant, store.KeepAlive, store.Revoke:
-		of.AnyKey = true // sessions and leases have no keys of their own
-		return s.cfg.authorize(ctx, user, auth.Write, of)
-	}
 	need := rightsOf(c.Op)
+	switch {
+	case c.Op == store.Transact:
+		return eachKey(c.Txn, allow)
+	case c.Op.Has(store.OpChangesRange):
+		of.Range = scan.RangeOf(store.Query{Prefix: c.Prefix})
+		return cmp.Or(s.cfg.authorize(ctx, user, need, of), eachKey(c.Txn, allow))
+	case c.Op.Has(store.OpNeedsWrite) && !c.Op.Has(store.OpIsStep):
+		of.AnyKey = true // sessions and leases have no keys of their own
+		return s.cfg.authorize(ctx, user, need, of)
+	}
 	if c.If.Kind != store.Always {
 		need |= auth.Read
 	}

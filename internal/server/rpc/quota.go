@@ -19,8 +19,8 @@ func (s *kv) checkQuota(at *place, c *store.Command) error {
 	return s.cfg.CheckQuota(at.keyspace)
 }
 
-// mayAddData reports whether a command is a put or an increment, or has one in either branch.
+// mayAddData reports whether a command adds data, or has such a step in either branch.
 func mayAddData(c *store.Command) bool {
-	adds := func(s store.Step) bool { return s.Op == store.Put || s.Op == store.Increment }
-	return adds(store.Step{Op: c.Op}) || c.Txn != nil && (slices.ContainsFunc(c.Txn.Then, adds) || slices.ContainsFunc(c.Txn.Else, adds))
+	adds := func(s store.Step) bool { return s.Op.Has(store.OpAddsData) }
+	return c.Op.Has(store.OpAddsData) || (c.Txn != nil && (slices.ContainsFunc(c.Txn.Then, adds) || slices.ContainsFunc(c.Txn.Else, adds)))
 }
