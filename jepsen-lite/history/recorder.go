@@ -41,8 +41,8 @@ func (r *Recorder) Invoke(c Call) (opID int64) {
 	return r.ops
 }
 
-// Complete records the answer of an operation. Call it once, after the last byte of the answer was
-// read. An answer without an outcome is recorded as unknown.
+// Complete records the response to an operation. Call it once, after the last byte of the
+// response was read. A response without an outcome is recorded as unknown.
 func (r *Recorder) Complete(opID int64, a Answer) {
 	if a.check() != nil {
 		a.Outcome = store.Unclear

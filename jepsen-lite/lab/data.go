@@ -3,7 +3,7 @@ package lab
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -19,13 +19,10 @@ import (
 // opTimeout is the default timeout of an operation on data.
 const opTimeout = 2 * time.Second
 
-// op is one operation on data: its record for the history, and the request for the client.
+// op is one operation on data.
 type op struct {
-	call  history.Call
-	mode  store.Mode   // of the keyspace
-	query *store.Query // set for a read; otherwise write is the operation
-	write store.Command
-	opts  []client.Option
+	history.Request
+	opts []client.Option
 
 	// send sets these on ap.
 	read   *lastRead // nil unless a read has succeeded
@@ -33,14 +30,13 @@ type op struct {
 }
 
 func put(ctx context.Context, c *call) (any, error) {
-	o, err := c.op(history.Put)
+	o, err := c.op(store.Put)
 	if err != nil {
 		return nil, err
 	}
-	o.call.Value, o.call.Field = c.text("value"), c.text("field")
-	o.call.Value += strings.Repeat(".", max(0, int(c.number("size", 0))-len(o.call.Value)))
-	o.write.Op, o.write.Value, o.write.Field, o.write.TTL = store.Put, []byte(o.call.Value), o.call.Field, c.time("ttl", 0)
-	o.call.TTL = o.write.TTL.Milliseconds()
+	value := c.text("value")
+	value += strings.Repeat(".", max(0, int(c.number("size", 0))-len(value)))
+	o.Command.Value, o.Command.Field, o.Command.TTL = []byte(value), c.text("field"), c.time("ttl", 0)
 	if c.boolean("create") {
 		o.opts = append(o.opts, client.Create())
 	}
@@ -55,7 +51,7 @@ func put(ctx context.Context, c *call) (any, error) {
 }
 
 func get(ctx context.Context, c *call) (any, error) {
-	o, err := c.op(history.Get)
+	o, err := c.op(store.Get)
 	if err != nil {
 		return nil, err
 	}
@@ -64,11 +60,7 @@ func get(ctx context.Context, c *call) (any, error) {
 		return nil, err
 	}
 	_, key := c.splitKey()
-	o.query = &store.Query{Key: key, Level: level, Bound: bound, Siblings: o.mode == store.AP}
-	o.call.Level = level.Or(o.mode).String()
-	if level == store.Bounded {
-		o.call.Level += ":" + bound.String()
-	}
+	o.Query = &store.Query{Key: key, Level: level, Bound: bound, Siblings: o.Mode == store.AP}
 	for end := time.Now().Add(c.time("until-found", 0)); ; _ = sleep.For(ctx, readPause) {
 		fields, err := c.operate(ctx, o)
 		if err != nil || fields["found"] == true || !time.Now().Before(end) || ctx.Err() != nil {
@@ -81,75 +73,57 @@ func get(ctx context.Context, c *call) (any, error) {
 const readPause = time.Millisecond
 
 func remove(ctx context.Context, c *call) (any, error) {
-	o, err := c.op(history.Delete)
+	o, err := c.op(store.Delete)
 	if err != nil {
 		return nil, err
 	}
-	o.write.Op, o.write.Field = store.Delete, c.text("field")
-	if o.write.Field != "" {
-		o.call.Kind, o.call.Value = history.Remove, o.write.Field
-		if o.call.Conflict == store.Map.String() {
-			o.call.Field, o.call.Value = o.write.Field, ""
-		}
-	}
+	o.Command.Field = c.text("field")
 	return c.operate(ctx, o)
 }
 
 func add(ctx context.Context, c *call) (any, error) {
-	o, err := c.op(history.Add)
+	o, err := c.op(store.Put)
 	if err != nil {
 		return nil, err
 	}
-	o.call.Value = c.text("value")
-	o.write.Op, o.write.Field = store.Put, o.call.Value
+	o.Command.Field = c.text("value")
 	return c.operate(ctx, o)
 }
 
 func compareAndSet(ctx context.Context, c *call) (any, error) {
-	o, err := c.op(history.CAS)
+	o, err := c.op(store.Put)
 	if err != nil {
 		return nil, err
 	}
-	o.call.Value, o.call.Expect = c.text("value"), c.text("expect")
-	o.write.Op, o.write.Value = store.Put, []byte(o.call.Value)
-	o.write.If = store.Condition{Kind: store.IfValue, Value: []byte(o.call.Expect)}
+	o.Command.Value = []byte(c.text("value"))
+	o.Command.If = store.Condition{Kind: store.IfValue, Value: []byte(c.text("expect"))}
 	return c.operate(ctx, o)
 }
 
 func increment(ctx context.Context, c *call) (any, error) {
-	o, err := c.op(history.Incr)
+	o, err := c.op(store.Increment)
 	if err != nil {
 		return nil, err
 	}
-	o.call.Delta = int64(c.number("by", 1))
-	o.write.Op, o.write.Delta = store.Increment, o.call.Delta
+	o.Command.Delta = int64(c.number("by", 1))
 	return c.operate(ctx, o)
 }
 
 // op prepares an operation on the key of the call. It returns Invalid if the experiment has no such
 // keyspace, or if w is not valid.
-func (c *call) op(kind history.Kind) (*op, error) {
+func (c *call) op(kind store.Op) (*op, error) {
 	name, key := c.splitKey()
 	k, err := c.keyspace(name)
 	if err != nil {
 		return nil, err
 	}
-	o := &op{mode: k.Mode, write: store.Command{Key: key}}
-	o.call = history.Call{Kind: kind, Keyspace: name, Mode: k.Mode.String(), Key: key}
+	o := &op{Request: history.Request{Keyspace: name, Mode: k.Mode, Policy: k.Policy, Command: store.Command{Op: kind, Key: key}}}
 	if k.Mode != store.AP {
 		return o, nil
 	}
-	o.call.Conflict = k.Policy.String()
-	if w := c.text("w"); w != "" {
-		if o.write.W, err = store.ParseW(w); err != nil {
-			return nil, err
-		}
-		o.call.W = w
-	}
-	if o.write.Blind = c.boolean("blind"); o.write.Blind {
-		o.call.Covers = []string{}
-	}
-	return o, nil
+	o.Command.Blind = c.boolean("blind")
+	o.Command.W, err = store.ParseW(c.text("w"))
+	return o, err
 }
 
 // splitKey returns the keyspace and the key of the argument key, which is KEYSPACE/KEY.
@@ -177,24 +151,25 @@ func (c *call) operate(ctx context.Context, o *op) (map[string]any, error) {
 	defer v.release()
 	s, reader := v.session, readKeyOf(c.given)
 	if read := c.world.lastRead(reader); c.boolean("after-read") && read.context != nil {
-		o.write.Context, o.call.Covers = read.context, append([]string{}, read.values...)
+		o.Command.Context, o.Covers = read.context, read.values
 	}
-	o.call.Process, o.call.Session, o.call.Node = s.process, s.name, v.at
+	entry := o.Call()
+	entry.Process, entry.Session, entry.Node = s.process, s.name, v.at
 	opts := append([]client.Option{client.In(v.live), client.WithTimeout(c.time("timeout", opTimeout))}, o.opts...)
 	began := time.Now()
-	id := c.world.invoke(clientName(c.given), o.call)
+	id := c.world.invoke(clientName(c.given), entry)
 	done := func(history.Answer) {}
 	if c.watch.Operation != nil {
-		ctx, done = c.watch.Operation(ctx, id, clientName(c.given), o.call)
+		ctx, done = c.watch.Operation(ctx, id, clientName(c.given), entry)
 	}
 	ctx, messages, stop := c.world.observe(ctx)
 	defer stop()
-	a, fields := o.send(ctx, v.client.Keyspace(o.call.Keyspace), opts)
+	a, fields := o.send(ctx, v.client.Keyspace(o.Keyspace), opts)
 	c.world.rec.Complete(id, a)
 	if o.read != nil {
 		c.world.setLastRead(reader, *o.read)
 	}
-	if o.mode == store.AP && a.Outcome == store.OK {
+	if o.Mode == store.AP && a.Outcome == store.OK {
 		a.Vectors = []string{o.vector} // only for the watcher
 	}
 	done(a)
@@ -259,72 +234,63 @@ func (c *call) targetNode(ctx context.Context) (string, error) {
 // send sends the operation. It returns the answer for the history, and the same answer as fields
 // for the experiment.
 func (o *op) send(ctx context.Context, k *client.Keyspace, opts []client.Option) (history.Answer, map[string]any) {
-	if o.query == nil {
-		r, err := k.Write(ctx, o.write, opts...)
+	if o.Query == nil {
+		r, err := k.Write(ctx, o.Command, opts...)
 		o.vector = r.Proof.Vector
-		return o.writeAnswer(r, err)
+		return o.WriteAnswer(r, err), o.writeFields(r, err)
 	}
-	page, err := k.Read(ctx, *o.query, opts...)
-	a, fields := commonAnswer(page.Proof, err)
-	if err != nil {
-		return a, fields
-	}
-	values, covers, revision := []string{}, []string{}, page.Revision
-	for _, item := range page.Items {
-		revision, a.Fields = item.Revision, item.Fields
-		for _, v := range item.Values {
-			values = append(values, string(v))
-		}
-		for _, sibling := range item.Siblings {
-			covers = append(covers, string(sibling.Value))
+	page, err := k.Read(ctx, *o.Query, opts...)
+	a := o.ReadAnswer(page, err)
+	if err == nil && o.Mode == store.AP {
+		o.read, o.vector = &lastRead{context: page.Context}, page.Proof.Vector
+		for _, item := range page.Items {
+			for _, sibling := range item.Siblings {
+				o.read.values = append(o.read.values, string(sibling.Value))
+			}
 		}
 	}
-	found := len(values) > 0
-	a.Found, a.Values = &found, values
-	fields["found"], fields["values"] = found, values
-	if len(values) == 1 && len(a.Fields) == 0 {
-		a.Value, fields["value"] = values[0], values[0]
-	}
-	if len(a.Fields) > 0 {
-		fields["fields"] = a.Fields
-	}
-	if o.mode == store.CP {
-		a.Revision, fields["revision"] = &revision, revision
-	} else {
-		a.Context = base64.RawURLEncoding.EncodeToString(page.Context)
-		o.read, o.vector = &lastRead{page.Context, covers}, page.Proof.Vector
-	}
-	return a, fields
+	return a, o.readFields(a, page.Proof, err)
 }
 
-func (o *op) writeAnswer(r store.Result, err error) (history.Answer, map[string]any) {
-	a, fields := commonAnswer(r.Proof, err)
+func (o *op) readFields(a history.Answer, p store.Proof, err error) map[string]any {
+	fields := commonFields(p, err)
+	if err != nil {
+		return fields
+	}
+	fields["found"], fields["values"] = *a.Found, append([]string{}, a.Values...)
+	if len(a.Fields) > 0 {
+		fields["fields"] = a.Fields
+	} else if len(a.Values) == 1 {
+		fields["value"] = a.Value
+	}
+	if o.Mode == store.CP {
+		fields["revision"] = *a.Revision
+	}
+	return fields
+}
+
+func (o *op) writeFields(r store.Result, err error) map[string]any {
+	fields := commonFields(r.Proof, err)
 	if r.Wanted > 0 {
 		fields["acked"], fields["wanted"] = r.Acked, r.Wanted
 	}
 	switch {
-	case o.call.Kind == history.CAS && a.Code == store.Conflict:
-		a.Found, a.Revision = &r.Found, &r.Revision
+	case o.Command.If.Kind == store.IfValue && errors.Is(err, store.Conflict):
 		fields["found"] = r.Found
 		if r.Found {
-			a.Value, fields["value"] = string(r.Value), string(r.Value)
+			fields["value"] = string(r.Value)
 		}
-	case err != nil:
-	case o.mode == store.CP:
-		a.Revision, a.Replaced, a.Lease = &r.Revision, &r.Replaced, r.Lease
+	case err == nil && o.Mode == store.CP:
 		fields["revision"], fields["replaced"] = r.Revision, r.Replaced
-	default:
-		a.Found = &r.Found
 	}
-	if o.call.Kind == history.Incr && err == nil {
-		a.Value, fields["value"] = string(r.Value), string(r.Value)
+	if err == nil && o.Command.Op == store.Increment {
+		fields["value"] = string(r.Value)
 	}
-	return a, fields
+	return fields
 }
 
-// commonAnswer returns the parts of an answer that all operations have: outcome, error, and the
-// proof of the node that served it.
-func commonAnswer(p store.Proof, err error) (history.Answer, map[string]any) {
+// commonFields returns the fields that all operations have: outcome, error, and the proof of the node that served it.
+func commonFields(p store.Proof, err error) map[string]any {
 	a := history.AnswerOf(p, err)
 	fields := map[string]any{"outcome": string(a.Outcome)}
 	if err != nil {
@@ -342,7 +308,7 @@ func commonAnswer(p store.Proof, err error) (history.Answer, map[string]any) {
 	if p.Fresh {
 		fields["staleness_ms"] = format.Milliseconds(p.Staleness)
 	}
-	return a, fields
+	return fields
 }
 
 // scan reads all pages of a range. The scan is not recorded in the history, which stores each page
@@ -368,7 +334,7 @@ func scan(ctx context.Context, c *call) (any, error) {
 			values = append(values, string(value))
 		}
 	}
-	_, fields := commonAnswer(store.Proof{}, err)
+	fields := commonFields(store.Proof{}, err)
 	fields["keys"], fields["values"], fields["count"] = keys, values, len(keys)
 	return fields, nil
 }

@@ -22,7 +22,7 @@ func lock(ctx context.Context, c *call) (any, error) {
 	defer v.release()
 	began := time.Now()
 	l, err := v.client.Keyspace(c.text("keyspace")).Lock(ctx, c.text("name"), c.time("ttl", lockTTL), client.In(v.live), client.WithTimeout(c.time("timeout", opTimeout)))
-	_, fields := commonAnswer(store.Proof{}, err)
+	fields := commonFields(store.Proof{}, err)
 	fields["took_ms"] = format.Milliseconds(time.Since(began))
 	if err != nil {
 		return fields, nil
@@ -45,6 +45,6 @@ func unlock(ctx context.Context, c *call) (any, error) {
 	if l == nil {
 		return nil, &store.Error{Code: store.Invalid, Op: "unlock", Msg: fmt.Sprintf("the session has no lock %q", c.text("name"))}
 	}
-	_, fields := commonAnswer(store.Proof{}, l.Unlock(ctx))
+	fields := commonFields(store.Proof{}, l.Unlock(ctx))
 	return fields, nil
 }

@@ -111,7 +111,7 @@ func status(ctx context.Context, c *call) (any, error) {
 		if e.Code == store.Unknown { // a status request changes nothing, so its outcome is never unknown
 			e.Code = store.Unavailable
 		}
-		_, fields := commonAnswer(store.Proof{}, e)
+		fields := commonFields(store.Proof{}, e)
 		return fields, nil
 	}
 	leads := []string{}

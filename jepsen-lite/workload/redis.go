@@ -217,7 +217,7 @@ func (r redisReply) seen(err error) (history.Answer, observation) {
 	if !r.null {
 		saw.values = []string{r.text}
 	}
-	setValues(&a, saw.values)
+	a.Found, a.Value, a.Values = new(!r.null), r.text, saw.values
 	return a, saw
 }
 

@@ -1,7 +1,6 @@
 package workload
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/dialkv/dialkv/client"
@@ -16,65 +15,18 @@ type leaseRef struct {
 	shard uint32
 }
 
-// describe adds the fields of scans, txns, leases and locks to the call.
-func (s step) describe(c *history.Call) {
-	c.Delta, c.TTL, c.Lease = s.delta, s.ttl.Milliseconds(), s.lease.id
-	switch s.kind {
-	case history.Scan, history.Count, history.DeletePrefix:
-		c.Key, c.Prefix, c.Reverse = "", cmp.Or(s.widePrefix, s.key), s.reverse
-	case history.Txn:
-		c.Key = ""
-		if c.Atomic.Then = s.lists; s.txn != nil {
-			c.Atomic = atomicOf(s.txn)
+// itemsRead returns the keys that the gets of a transaction have found.
+func itemsRead(t *store.Txn, r store.Result) (items []history.Item) {
+	branch := t.Else
+	if r.Held {
+		branch = t.Then
+	}
+	for i, done := range r.Steps {
+		if i < len(branch) && branch[i].Op == store.Get && done.Found {
+			items = append(items, history.Item{Key: branch[i].Key, Value: string(done.Value), Revision: done.Revision})
 		}
-	case history.KeepAlive, history.Revoke:
-		c.Key = ""
 	}
-	if s.guard != nil {
-		c.Lock, c.Guard = s.guard.lock, s.guard.fence.Revision
-	}
-}
-
-func atomicOf(t *store.Txn) history.Atomic {
-	var a history.Atomic
-	for _, x := range t.If {
-		a.If = append(a.If, history.Compare{Key: x.Key, Target: x.Target.String(), Relation: x.Relation.String(), Value: string(x.Value), Number: x.Number})
-	}
-	branch := func(steps []store.Step) (out []history.Step) {
-		for _, s := range steps {
-			out = append(out, history.Step{Kind: history.Kind(s.Op.String()), Key: s.Key, Value: string(s.Value), Delta: s.Delta})
-		}
-		return out
-	}
-	a.Then, a.Else = branch(t.Then), branch(t.Else)
-	return a
-}
-
-// added completes the answer to a cp write that is more than a put or a delete.
-func (s step) added(a history.Answer, r store.Result) (history.Answer, observation) {
-	switch s.kind {
-	case history.Incr:
-		a.Value = string(r.Value)
-	case history.DeletePrefix:
-		a.Replaced, a.Count = nil, r.Deleted
-	case history.Put:
-		return a, observation{lease: leaseRef{r.Lease, r.Proof.Group.Shard}}
-	case history.Txn:
-		a.Replaced, a.Held = nil, &r.Held
-		saw := observation{known: true}
-		branch := s.txn.Else
-		if r.Held {
-			branch = s.txn.Then
-		}
-		for i, done := range r.Steps {
-			a.Steps = append(a.Steps, history.StepSeen{Found: done.Found, Value: string(done.Value), Revision: done.Revision, Replaced: done.Replaced})
-			if i < len(branch) && branch[i].Op == store.Get && done.Found {
-				saw.items = append(saw.items, history.Item{Key: branch[i].Key, Value: string(done.Value), Revision: done.Revision})
-			}
-		}
-		return a, saw
-	}
-	return a, observation{}
+	return items
 }
 
 // scan reads or counts a range page by page, all pages of one view. If a page fails, the scan has failed.

@@ -2,7 +2,6 @@ package workload
 
 import (
 	"cmp"
-	"encoding/base64"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
@@ -87,27 +86,33 @@ type observation struct {
 	lock  *client.Lock   // held since this answer
 }
 
+// request returns the read or the command of the step.
+func (s step) request() history.Request {
+	r := history.Request{Keyspace: s.space.Name, Mode: s.space.Mode, Policy: s.space.Policy}
+	if s.kind == history.Get || s.kind == history.Scan || s.kind == history.Count {
+		r.Query = new(s.query())
+		return r
+	}
+	r.Command = s.command()
+	if s.covers != nil {
+		r.Covers = append([]string{}, s.covers.held...)
+	}
+	return r
+}
+
 // call returns the step as the history records it.
 func (s step) call() history.Call {
-	c := history.Call{
-		Kind: s.kind, Keyspace: s.space.Name, Mode: s.space.Mode.String(),
-		Key: s.key, Field: s.field, Value: s.value, Expect: s.expect, Via: s.via,
+	c := s.request().Call()
+	// Scans and locks have no request of their own, and the store does not get the label of a delete.
+	c.Kind, c.Value, c.Via = s.kind, s.value, s.via
+	switch {
+	case s.kind == history.Scan || s.kind == history.Count:
+		c.Key, c.Prefix, c.Reverse = "", cmp.Or(s.widePrefix, s.key), s.reverse
+	case s.lists != nil:
+		c.Then = s.lists
 	}
-	if s.kind == history.Get || s.kind == history.Scan || s.kind == history.Count {
-		c.Level = levelName(s.level, s.bound)
-	}
-	s.describe(&c)
-	if s.space.Mode == store.AP {
-		c.Conflict = s.space.Policy.String()
-		if s.w != store.WDefault {
-			c.W = s.w.String()
-		}
-		switch {
-		case s.covers != nil:
-			c.Covers = append([]string{}, s.covers.held...)
-		case s.blind:
-			c.Covers = []string{}
-		}
+	if s.guard != nil {
+		c.Lock, c.Guard = s.guard.lock, s.guard.fence.Revision
 	}
 	return c
 }
@@ -155,23 +160,15 @@ func (s step) command() store.Command {
 
 // read converts the answer to a get.
 func (s step) read(page store.Page, err error) (history.Answer, observation) {
-	a := answer(page.Proof, err)
+	a := misreported(s.request().ReadAnswer(page, err))
 	if err != nil {
 		return a, observation{}
 	}
-	saw := observation{known: true, context: page.Context}
-	revision := page.Revision
+	saw := observation{known: true, values: a.Values, context: page.Context}
 	for _, item := range page.Items {
-		saw.values, a.Fields, revision = texts(item.Values), item.Fields, item.Revision
 		for _, sibling := range item.Siblings {
 			saw.held = append(saw.held, string(sibling.Value))
 		}
-	}
-	setValues(&a, saw.values)
-	if s.space.Mode == store.CP {
-		a.Revision = &revision
-	} else {
-		a.Context = base64.RawURLEncoding.EncodeToString(page.Context)
 	}
 	return a, saw
 }
@@ -179,45 +176,29 @@ func (s step) read(page store.Page, err error) (history.Answer, observation) {
 // wrote converts the answer to a write. A cas whose condition did not hold also shows the current
 // value.
 func (s step) wrote(r store.Result, err error) (history.Answer, observation) {
-	a := answer(r.Proof, err)
+	a := misreported(s.request().WriteAnswer(r, err))
 	switch {
 	case s.kind == history.CAS && a.Code == store.Conflict:
-		saw := observation{known: true}
-		if r.Found {
-			saw.values = []string{string(r.Value)}
-		}
-		setValues(&a, saw.values)
-		a.Revision = &r.Revision
-		return a, saw
-	case err == nil && s.space.Mode == store.CP:
-		a.Revision, a.Replaced, a.Lease = &r.Revision, &r.Replaced, r.Lease
-		return s.added(a, r)
-	case err == nil:
-		if s.kind == history.Incr {
-			a.Value = string(r.Value)
-		}
-		a.Found = &r.Found
+		return a, observation{known: true, values: a.Values}
+	case err != nil:
+	case s.space.Mode == store.AP:
 		return a, observation{name: r.Context}
+	case s.kind == history.Put:
+		return a, observation{lease: leaseRef{r.Lease, r.Proof.Group.Shard}}
+	case s.kind == history.Txn:
+		return a, observation{known: true, items: itemsRead(s.txn, r)}
 	}
 	return a, observation{}
 }
 
-func answer(p store.Proof, err error) history.Answer {
-	a := history.AnswerOf(p, err)
+func answer(p store.Proof, err error) history.Answer { return misreported(history.AnswerOf(p, err)) }
+
+// misreported returns a, unless a planted bug changes its outcome.
+func misreported(a history.Answer) history.Answer {
 	if mutant.M19 && a.Outcome == store.Unclear {
 		a.Outcome, a.Code = store.Failed, store.Unavailable
 	}
 	return a
-}
-
-// setValues records the values of a key: all of them in Values and, if there is only one, also in
-// Value.
-func setValues(a *history.Answer, values []string) {
-	found := len(values) > 0
-	a.Found, a.Values = &found, values
-	if len(values) == 1 {
-		a.Value = values[0]
-	}
 }
 
 func texts(values [][]byte) []string {

@@ -119,7 +119,7 @@ type op struct {
 	level      store.Level
 	bound      time.Duration
 	w          store.W
-	context    []byte
+	request    history.Request
 	timeout    time.Duration
 	valuesRead [][]byte // result of a read
 }
@@ -144,10 +144,12 @@ func (p *Page) prepare(ctx context.Context, in opRequest) (o *op, err error) {
 	if o.w, err = store.ParseW(in.W); err != nil {
 		return nil, err
 	}
-	if o.context, err = base64.RawURLEncoding.DecodeString(in.Context); err != nil {
+	causalContext, err := base64.RawURLEncoding.DecodeString(in.Context)
+	if err != nil {
 		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the context %.40q is not valid", in.Context), Try: "the context of a read"}
 	}
-	if _, known := p.opLog.coversOf(in.Context); in.Context != "" && !known {
+	covers, known := p.opLog.coversOf(in.Context)
+	if in.Context != "" && !known {
 		return nil, &store.Error{Code: store.Invalid, Msg: "the context belongs to a read that is unknown to the web UI", Try: "read the key again"}
 	}
 	if o.at, err = p.clients.at(ctx, in.At); err != nil {
@@ -157,7 +159,27 @@ func (p *Page) prepare(ctx context.Context, in opRequest) (o *op, err error) {
 		return nil, err
 	}
 	o.keyspace, err = p.keyspace(ctx, in.Keyspace)
+	o.request = o.requestWith(causalContext, covers)
 	return o, err
+}
+
+// requestWith returns the query or the command of the operation. A write replaces covers, which are the values of its
+// context.
+func (o *op) requestWith(causalContext []byte, covers []string) history.Request {
+	r := history.Request{Keyspace: o.keyspace.Name, Mode: o.keyspace.Mode, Policy: o.keyspace.Policy}
+	switch o.in.Do {
+	case "get":
+		r.Query = &store.Query{Key: o.in.Key, Level: o.level, Bound: o.bound, Siblings: r.Mode == store.AP}
+		return r
+	case "delete":
+		r.Command = store.Command{Op: store.Delete, Key: o.in.Key, Blind: o.in.Blind, W: o.w}
+	default:
+		r.Command = store.Command{Op: store.Put, Key: o.in.Key, Value: []byte(o.in.Value), Blind: o.in.Blind, W: o.w}
+	}
+	if len(causalContext) > 0 {
+		r.Command.Context, r.Covers = causalContext, covers
+	}
+	return r
 }
 
 // run executes the operation, publishes its beginning and end, and adds both to the history. The
@@ -195,49 +217,34 @@ func (o *op) run(ctx context.Context) opReply {
 }
 
 func (o *op) read(ctx context.Context) (opReply, history.Answer) {
-	ap := o.keyspace.Mode == store.AP
-	page, err := o.at.Keyspace(o.keyspace.Name).Read(ctx,
-		store.Query{Key: o.in.Key, Level: o.level, Bound: o.bound, Siblings: ap}, client.In(o.session), client.WithTimeout(o.timeout))
-	reply := opReply{Outcome: store.OutcomeOf(err), Values: []shownValue{}, Proof: proofOf(page.Proof, o.keyspace.Mode)}
-	a := history.AnswerOf(page.Proof, err)
+	page, err := o.at.Keyspace(o.keyspace.Name).Read(ctx, *o.request.Query, client.In(o.session), client.WithTimeout(o.timeout))
+	a := o.request.ReadAnswer(page, err)
+	reply := opReply{Outcome: a.Outcome, Found: a.Found, Values: []shownValue{}, Context: a.Context, Proof: proofOf(page.Proof, o.keyspace.Mode)}
 	if err != nil {
 		reply.Error = failureOf(err)
 		return reply, a
 	}
-	found, revision := len(page.Items) > 0, page.Revision
 	var held []string
 	for _, item := range page.Items {
-		reply.Values, revision, o.valuesRead = showValues(item.Values), item.Revision, item.Values
-		a.Values, a.Fields = historyValues(item.Values), item.Fields
+		reply.Values, o.valuesRead = showValues(item.Values), item.Values
 		for _, s := range item.Siblings {
 			held = append(held, historyValue(s.Value))
 		}
 	}
-	reply.Found, a.Found = &found, &found
-	if len(a.Values) == 1 {
-		a.Value = a.Values[0]
-	}
-	if ap {
-		reply.Context = base64.RawURLEncoding.EncodeToString(page.Context)
-		a.Context = reply.Context
+	a.Value, a.Values = historyValue([]byte(a.Value)), historyValues(o.valuesRead)
+	if o.keyspace.Mode == store.AP {
 		o.page.opLog.addCovers(reply.Context, held)
 	} else {
-		reply.Revision, a.Revision = revision, &revision
+		reply.Revision = *a.Revision
 	}
 	return reply, a
 }
 
 func (o *op) write(ctx context.Context) (opReply, history.Answer) {
-	c := store.Command{Op: store.Put, Key: o.in.Key, Value: []byte(o.in.Value), Blind: o.in.Blind, W: o.w}
-	if o.in.Do == "delete" {
-		c.Op, c.Value = store.Delete, nil
-	}
-	if len(o.context) > 0 {
-		c.Context = o.context
-	}
+	c := o.request.Command
 	r, err := o.at.Keyspace(o.keyspace.Name).Write(ctx, c, client.In(o.session), client.WithTimeout(o.timeout))
-	reply := opReply{Outcome: store.OutcomeOf(err), Values: []shownValue{}, Proof: proofOf(r.Proof, o.keyspace.Mode), Acked: r.Acked, Wanted: r.Wanted}
-	a := history.AnswerOf(r.Proof, err)
+	a := o.request.WriteAnswer(r, err)
+	reply := opReply{Outcome: a.Outcome, Values: []shownValue{}, Proof: proofOf(r.Proof, o.keyspace.Mode), Acked: r.Acked, Wanted: r.Wanted}
 	if o.keyspace.Mode == store.AP {
 		a.Dot = token.DotOfWrite(o.session.Token(), o.keyspace.Group(c.Key), c.Key, r.Context)
 	}
@@ -246,10 +253,8 @@ func (o *op) write(ctx context.Context) (opReply, history.Answer) {
 		reply.Error = failureOf(err)
 	case o.keyspace.Mode == store.CP:
 		reply.Revision, reply.Replaced = r.Revision, r.Replaced
-		a.Revision, a.Replaced = &r.Revision, &r.Replaced
 	default:
 		reply.Context = base64.RawURLEncoding.EncodeToString(r.Context)
-		a.Found = &r.Found
 	}
 	return reply, a
 }

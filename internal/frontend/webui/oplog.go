@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/history"
-	"github.com/dialkv/dialkv/store"
 )
 
 // maxLines is the number of history lines that are kept for the checkers.
@@ -163,31 +162,10 @@ func (t *opLog) coversOf(context string) (held []string, known bool) {
 
 // historyCall returns the operation as a call for the history.
 func (o *op) historyCall() history.Call {
-	in := o.in
-	c := history.Call{
-		Session: in.Client, Node: in.At, Kind: history.Kind(in.Do), Keyspace: o.keyspace.Name, Mode: o.keyspace.Mode.String(), Key: in.Key,
-	}
-	if in.Do == "get" {
-		c.Level = o.level.Or(o.keyspace.Mode).String()
-		if o.level == store.Bounded {
-			c.Level += ":" + o.bound.String()
-		}
-	} else {
-		c.Value = historyValue([]byte(in.Value))
-	}
-	if in.Do == "delete" {
+	c := o.request.Call()
+	c.Session, c.Node, c.Value = o.in.Client, o.in.At, historyValue(o.request.Command.Value)
+	if c.Kind == history.Delete {
 		c.Value = o.page.opLog.nextDelete()
-	}
-	if o.keyspace.Mode == store.AP {
-		c.Conflict = o.keyspace.Policy.String()
-		if o.w != store.WDefault {
-			c.W = o.w.String()
-		}
-		if in.Context != "" {
-			c.Covers, _ = o.page.opLog.coversOf(in.Context)
-		} else if in.Blind {
-			c.Covers = []string{}
-		}
 	}
 	return c
 }

@@ -3,7 +3,6 @@ package challenge
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"fmt"
 	"slices"
 	"strings"
@@ -35,9 +34,8 @@ type causalContext struct {
 // operation is a put or a get.
 type operation struct {
 	session *session
-	call    history.Call
-	level   store.Level
-	w       store.W
+	request history.Request
+	call    history.Call // the request as the history has it
 }
 
 // operate performs a put or a get, and records it. A refusal by the store is an answer, and not an error.
@@ -57,32 +55,50 @@ func (w *world) operate(ctx context.Context, a Action) error {
 	return err
 }
 
-func (w *world) prepare(a Action) (op operation, err error) {
-	c, s := w.challenge, w.sessions[a.Client]
-	name := cmp.Or(a.Key, c.Keys[0].Name)
-	_, key, _ := strings.Cut(name, "/")
-	op.session, op.call = s, history.Call{
-		Process: s.process, Session: a.Client, Node: s.node,
-		Keyspace: c.Keyspace.Name, Mode: c.Keyspace.Mode, Conflict: c.Keyspace.Conflict, Key: key,
-	}
-	if a.Do == Get {
-		op.call.Kind, op.call.Level = history.Get, a.Level
-		op.level, err = store.ParseLevel(a.Level)
-		return op, err
-	}
-	op.call.Kind, op.call.Value = history.Put, w.nextValue(name)
-	w.puts[name]++
-	if len(c.W) > 0 {
-		op.call.W = cmp.Or(a.W, c.W[0])
-	}
-	if op.siblings() {
-		op.call.Covers = append([]string{}, s.reads[key].covers...)
-	}
-	op.w, err = store.ParseW(op.call.W)
+func (w *world) prepare(a Action) (operation, error) {
+	s := w.sessions[a.Client]
+	request, err := w.requestOf(a, s)
+	op := operation{session: s, request: request, call: request.Call()}
+	op.call.Process, op.call.Session, op.call.Node = s.process, a.Client, s.node
 	return op, err
 }
 
-func (op operation) siblings() bool { return op.call.Conflict == store.Siblings.String() }
+// requestOf returns the query or the command of an action. A put takes the next value of its key.
+func (w *world) requestOf(a Action, s *session) (r history.Request, err error) {
+	c := w.challenge
+	name := cmp.Or(a.Key, c.Keys[0].Name)
+	_, key, _ := strings.Cut(name, "/")
+	r.Keyspace, r.Mode = c.Keyspace.Name, store.CP
+	if !c.cp() {
+		r.Mode = store.AP
+		if r.Policy, err = store.ParsePolicy(c.Keyspace.Conflict); err != nil {
+			return r, err
+		}
+	}
+	if a.Do == Get {
+		level, err := store.ParseLevel(a.Level)
+		r.Query = &store.Query{Key: key, Level: level}
+		return r, err
+	}
+	r.Command = store.Command{Op: store.Put, Key: key, Value: []byte(w.nextValue(name))}
+	w.puts[name]++
+	if r.Policy == store.Siblings {
+		read := s.reads[key]
+		r.Command.Context, r.Command.Blind, r.Covers = read.context, len(read.context) == 0, read.covers
+	}
+	if len(c.W) > 0 {
+		r.Command.W, err = store.ParseW(cmp.Or(a.W, c.W[0]))
+	}
+	return r, err
+}
+
+// level returns the level of a get, or the default for a put.
+func (op operation) level() store.Level {
+	if op.request.Query == nil {
+		return store.LevelDefault
+	}
+	return op.request.Query.Level
+}
 
 // perform sends an operation and returns the answer of the store.
 //
@@ -95,7 +111,7 @@ func (w *world) perform(ctx context.Context, op operation) (history.Answer, erro
 	switch {
 	case len(refusals) == 0:
 		timeout = stepTimeout
-	case op.w.Of(len(nodes)) > 1 && !slices.Contains(refusals, store.NotReplicated):
+	case op.request.Command.W.Of(len(nodes)) > 1 && !slices.Contains(refusals, store.NotReplicated):
 		timeout += reconnectTime // the session may block the put; otherwise it waits for other replicas
 	}
 	for {
@@ -113,15 +129,15 @@ func (w *world) perform(ctx context.Context, op operation) (history.Answer, erro
 // refusals returns the errors with which the cut may end an operation.
 func (w *world) refusals(op operation) (codes []store.Code) {
 	cp, put, side := w.challenge.cp(), op.call.Kind == history.Put, w.side(op.call.Node)
-	needsMajority := cp && put || op.level == store.Strong || op.level == store.Quorum
+	needsMajority := (cp && put) || op.level() == store.Strong || op.level() == store.Quorum
 	if needsMajority && !isMajority(side) {
 		codes = append(codes, store.Unavailable)
 	}
-	if !cp && put && op.w.Of(len(nodes)) > len(side) {
+	if !cp && put && op.request.Command.W.Of(len(nodes)) > len(side) {
 		codes = append(codes, store.NotReplicated)
 	}
 	hasAllWrites := cp && isMajority(side)
-	if op.session.crossed && op.level != store.Eventual && !hasAllWrites {
+	if op.session.crossed && op.level() != store.Eventual && !hasAllWrites {
 		codes = append(codes, store.SessionUnreachable)
 	}
 	return codes
@@ -144,46 +160,19 @@ func (w *world) send(ctx context.Context, op operation, timeout time.Duration) (
 }
 
 func (op operation) put(ctx context.Context, k *client.Keyspace, live *client.Session) (history.Answer, error) {
-	cmd := store.Command{Op: store.Put, Key: op.call.Key, Value: []byte(op.call.Value), W: op.w}
-	if op.siblings() {
-		cmd.Context = op.session.reads[cmd.Key].context
-		cmd.Blind = len(cmd.Context) == 0
+	r, err := k.Write(ctx, op.request.Command, client.In(live))
+	if err == nil && op.request.Mode == store.AP {
+		op.session.reads[op.call.Key] = causalContext{r.Context, append(slices.Clone(op.call.Covers), op.call.Value)}
 	}
-	r, err := k.Write(ctx, cmd, client.In(live))
-	answer := history.AnswerOf(r.Proof, err)
-	switch {
-	case err != nil:
-	case op.call.Mode == store.CP.String():
-		answer.Revision, answer.Replaced = &r.Revision, &r.Replaced
-	default:
-		answer.Found = &r.Found
-		op.session.reads[cmd.Key] = causalContext{r.Context, append(slices.Clone(op.call.Covers), op.call.Value)}
-	}
-	return answer, err
+	return op.request.WriteAnswer(r, err), err
 }
 
 func (op operation) get(ctx context.Context, k *client.Keyspace, live *client.Session) (history.Answer, error) {
-	page, err := k.Read(ctx, store.Query{Key: op.call.Key, Level: op.level}, client.In(live))
-	answer := history.AnswerOf(page.Proof, err)
-	if err != nil {
-		return answer, err
-	}
-	revision := page.Revision
-	for _, item := range page.Items {
-		revision = item.Revision
-		for _, v := range item.Values {
-			answer.Values = append(answer.Values, string(v))
-		}
-	}
+	page, err := k.Read(ctx, *op.request.Query, client.In(live))
+	answer := op.request.ReadAnswer(page, err)
 	slices.Sort(answer.Values) // the order of siblings depends on random IDs
-	if answer.Found = new(len(answer.Values) > 0); len(answer.Values) == 1 {
-		answer.Value = answer.Values[0]
-	}
-	if op.call.Mode == store.CP.String() {
-		answer.Revision = &revision
-	} else {
-		answer.Context = base64.RawURLEncoding.EncodeToString(page.Context)
+	if err == nil && op.request.Mode == store.AP {
 		op.session.reads[op.call.Key] = causalContext{page.Context, answer.Values}
 	}
-	return answer, nil
+	return answer, err
 }

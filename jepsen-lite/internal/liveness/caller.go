@@ -96,10 +96,10 @@ func (c *caller) write(k *keyspace, w store.W) {
 
 // writeValue creates a key, and reports whether it has succeeded. The history ignores the value.
 func (c *caller) writeValue(k *keyspace, key string, value []byte, w store.W) bool {
-	call := history.Call{Kind: history.Put, Key: key, Value: "1"}
+	call := history.Request{Mode: k.Mode, Command: store.Command{Op: store.Put, Key: key, Value: []byte("1"), W: w}}.Call()
 	var opts []client.Option
 	if w != store.WDefault {
-		call.W, opts = w.String(), append(opts, client.WithW(w))
+		opts = append(opts, client.WithW(w))
 	}
 	return c.record(k, call, func(ctx context.Context, ks *client.Keyspace) (history.Answer, error) {
 		if len(value) > store.MaxValue {
@@ -129,7 +129,7 @@ func (k *keyspace) put(ctx context.Context, ks *client.Keyspace, key string, val
 
 // read reads a key, and reports whether it has succeeded.
 func (c *caller) read(k *keyspace, key string, level store.Level) bool {
-	call := history.Call{Kind: history.Get, Key: key, Level: level.String()}
+	call := history.Request{Mode: k.Mode, Query: &store.Query{Key: key, Level: level}}.Call()
 	return c.record(k, call, func(ctx context.Context, ks *client.Keyspace) (history.Answer, error) {
 		item, err := ks.Get(ctx, key, client.At(level))
 		a := history.AnswerOf(item.Proof, err)

@@ -82,27 +82,33 @@ func ActsIf(judged func(*history.Op) bool, ops []*history.Op) []Act {
 	return acts
 }
 
-// Step applies an act to a register. ok is false if the act is impossible in that state. An act
-// that is not Sure is always possible: if it comes last, this is the same as if it never happened.
+// Step applies an act to a register. ok is false if the act is impossible in that state.
+// A write with an unknown outcome is always possible: if it comes last, that is the same
+// as if it had never happened.
 func (a *Act) Step(s Register) (next Register, ok bool) {
-	if a.Adds {
-		return a.add(s)
-	}
-	match := s.Present != a.Absent && (a.Absent || s.Value == a.Seen)
 	switch {
-	case a.Reads && !match:
-		return s, false
-	case a.NotSeen != "" && s.Present && s.Value == a.NotSeen:
-		return s, false
-	case !a.Writes:
-		return s, true
-	case a.OpenCAS() && !match, a.Spares(s.Value):
+	case a.Adds: // an increment
+		return a.add(s)
+	case a.Reads && !a.saw(s), a.casWouldSucceed(s):
+		return s, false // the response contradicts the state
+	case !a.Writes, a.conditionFails(s):
 		return s, true
 	case a.Deletes:
 		return Register{}, true
 	}
 	return Register{Present: true, Value: a.Value}, true
 }
+
+// saw reports whether s is the state that the act has read or expected.
+func (a *Act) saw(s Register) bool { return s.Present != a.Absent && (a.Absent || s.Value == a.Seen) }
+
+// casWouldSucceed reports whether the act is a failed cas, although s has the value that it expected.
+func (a *Act) casWouldSucceed(s Register) bool {
+	return a.NotSeen != "" && s.Present && s.Value == a.NotSeen
+}
+
+// conditionFails reports whether the act is a write that changes nothing in the state s.
+func (a *Act) conditionFails(s Register) bool { return (a.OpenCAS() && !a.saw(s)) || a.Spares(s.Value) }
 
 // add applies an incr. An absent key counts as 0. An incr without outcome changes nothing if the
 // value is not a number.
