@@ -76,20 +76,16 @@ const (
 	Classroom                // after about 1 s; for a few nodes in one process
 )
 
+// settings returns memberlist's configuration with the intervals of the profile.
 func (p Profile) settings() *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
-	c.BindPort, c.AdvertisePort = madeUpPort, madeUpPort
-	c.TCPTimeout = 2 * time.Second // a join into a hole must not hold up its round for 10
-	c.DeadNodeReclaimTime = 10 * time.Second
-	c.UDPBufferSize = 1300      // with link's preface still one Ethernet frame
-	c.EnableCompression = false // the filter refuses compressed messages
 	if p == Classroom {
-		c.ProbeInterval = 200 * time.Millisecond
-		c.ProbeTimeout = 100 * time.Millisecond
-		c.SuspicionMult = 3
-		c.SuspicionMaxTimeoutMult = 3
-		c.GossipInterval = 50 * time.Millisecond
-		c.PushPullInterval = 5 * time.Second
+		c.ProbeInterval = 200 * time.Millisecond // ping one peer this often
+		c.ProbeTimeout = 100 * time.Millisecond  // then ask others to ping it
+		c.SuspicionMult = 3                      // scales the time that a suspect has to refute
+		c.SuspicionMaxTimeoutMult = 3            // extends it if no other node confirms
+		c.GossipInterval = 50 * time.Millisecond // pass news on this often
+		c.PushPullInterval = 5 * time.Second     // exchange the whole list with a peer
 	}
 	return c
 }
@@ -104,6 +100,11 @@ func (p Profile) round() time.Duration {
 
 func (m *Members) settings(t *transport) *memberlist.Config {
 	c := m.cfg.Profile.settings()
+	c.BindPort, c.AdvertisePort = madeUpPort, madeUpPort
+	c.TCPTimeout = 2 * time.Second // the default lets an unreachable peer delay a round of joins by 10 s
+	c.DeadNodeReclaimTime = 10 * time.Second
+	c.UDPBufferSize = 1300      // with link's preface still one Ethernet frame
+	c.EnableCompression = false // the filter refuses compressed messages
 	c.Name = m.cfg.Endpoint.Name()
 	c.Label = m.cfg.Cluster
 	c.Transport = t

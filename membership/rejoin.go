@@ -20,10 +20,11 @@ func (m *Members) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 	for {
 		var round sync.WaitGroup
 		for _, name := range m.missing() {
-			round.Go(func() { _, _ = list.Join([]string{joinAddress(name)}) }) // the next round tries again
+			// After an error, the next round tries again.
+			round.Go(func() { _, _ = list.Join([]string{joinAddress(name)}) })
 		}
 		round.Wait()
-		if mutant.M27 {
+		if mutant.JoinOnlyOnce {
 			return
 		}
 		if sleep.For(ctx, m.cfg.Profile.round()) != nil {

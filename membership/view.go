@@ -61,14 +61,17 @@ var (
 	_ memberlist.MergeDelegate = (*hooks)(nil)
 )
 
+// NotifyJoin adds a node that memberlist has found alive.
 func (h *hooks) NotifyJoin(n *memberlist.Node) {
-	if member, err := h.member(n); err == nil { // NotifyAlive saw to that
+	if member, err := h.member(n); err == nil { // NotifyAlive has rejected all others
 		h.view.put(member)
 	}
 }
 
 func (h *hooks) NotifyUpdate(n *memberlist.Node) { h.NotifyJoin(n) }
-func (h *hooks) NotifyLeave(n *memberlist.Node)  { h.view.remove(n.Name) }
+
+// NotifyLeave removes a node that has left, or that memberlist has declared dead.
+func (h *hooks) NotifyLeave(n *memberlist.Node) { h.view.remove(n.Name) }
 
 // NotifyAlive refuses nodes of other clusters. memberlist's label excludes most of them already,
 // but a wrong label would merge two clusters.

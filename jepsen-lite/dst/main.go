@@ -135,6 +135,7 @@ func parse(args []string, help io.Writer) (options, error) {
 	if err := f.Parse(own); err != nil {
 		return o, err
 	}
+	_, knownBug := mutant.Find(o.bug)
 	switch {
 	case f.Changed("help"):
 		fmt.Fprint(help, usage, f.FlagUsages())
@@ -143,7 +144,7 @@ func parse(args []string, help io.Writer) (options, error) {
 		return o, errors.New("--seed, --seeds and --timeout must be above 0")
 	case o.event != "" && !o.operator:
 		return o, errors.New("--event needs --operator")
-	case o.bug != "" && !slices.Contains(mutant.Names(), o.bug):
+	case o.bug != "" && !knownBug:
 		return o, fmt.Errorf("%q is not a planted bug; kvctl check bugs --list has their names", o.bug)
 	}
 	return o, nil

@@ -31,6 +31,7 @@ var planted = []struct{ mutant, lesson, shows string }{
 	{"M5", "quorum", "one copy does not confirm a write"},
 	{"M6", "fallacies", "a deposit is made once"},
 	{"M9", "causality", "in one keyspace, the question arrives first"},
+	{"M9", "gossip", "the write goes around the cut link"},
 	{"M10", "causality", "with sessions, Carol gets the question"},
 	{"M10", "composition", "Bob sees Ada's flag"},
 	{"M10", "levels", "causal shows Bob the cause of the news"},
@@ -51,7 +52,6 @@ var planted = []struct{ mutant, lesson, shows string }{
 // unplanted gives the reason for each lesson that has no planted bug.
 var unplanted = map[string]string{
 	"fence":           "no planted bug lets an old fence through",
-	"gossip":          "no planted bug stops gossip, or keeps a replica from passing writes on",
 	"hung-node":       "no planted bug takes the breaker or the bulkhead away",
 	"rolling-upgrade": "what loses writes there, such as M4, shows in other lessons without an upgrade",
 }

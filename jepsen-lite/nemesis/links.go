@@ -43,7 +43,8 @@ func between(from, to []string) []link.Rule {
 	return rules
 }
 
-// cut sets link rules. The heal removes all rules.
+// cut returns a fault that sets link rules. Its effect is the traffic that they have held
+// back. Its heal removes all rules, and verifies that the links work again.
 func (n *nemesis) cut(ctx context.Context, detail string, rules ...[]link.Rule) fault {
 	before := n.view.linkFaults(ctx)
 	return fault{
@@ -51,7 +52,7 @@ func (n *nemesis) cut(ctx context.Context, detail string, rules ...[]link.Rule) 
 		counts:    true,
 		extension: maxQuiet,
 		begin: func(ctx context.Context) error {
-			if mutant.M20 {
+			if mutant.SkipLinkFaults {
 				return nil
 			}
 			return n.cluster.SetFaults(ctx, slices.Concat(rules...))

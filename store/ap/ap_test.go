@@ -100,7 +100,7 @@ func TestSessionIsServedOnlyWhereItsWritesAre(t *testing.T) {
 		session := w.put("n1", "k", "v").Entry
 		for _, level := range []store.Level{store.Causal, store.ReadYourWrites, store.Monotonic, store.LevelDefault} {
 			_, err := w.readErr("n2", store.Query{Key: "k", Level: level, After: session})
-			if mutant.M10 {
+			if mutant.IgnoreSessionToken {
 				if err != nil {
 					t.Errorf("the planted bug does not show: %v", err)
 				}
@@ -120,14 +120,14 @@ func TestSessionIsServedOnlyWhereItsWritesAre(t *testing.T) {
 		w.expect("n2", "k") // eventual does not look at the session
 		w.heal([]string{"n1"}, []string{"n2", "n3"})
 		page := w.read("n2", store.Query{Key: "k", After: session})
-		if len(page.Items) != 1 && !mutant.M10 {
+		if len(page.Items) != 1 && !mutant.IgnoreSessionToken {
 			t.Error("the session does not read its own write")
 		}
 	})
 }
 
 func TestSessionWaitEndsWhenTheWriteArrives(t *testing.T) {
-	if mutant.M10 {
+	if mutant.IgnoreSessionToken {
 		t.Skip("the token is ignored")
 	}
 	run(t, 2, Config{}, func(w *world) {
@@ -165,7 +165,7 @@ func TestEffectIsNotReadBeforeItsCause(t *testing.T) {
 				}
 			}
 		}
-		if (violations > 0) != mutant.M9 {
+		if (violations > 0) != mutant.SendOnlyOwnWrites {
 			t.Errorf("%d times a reply was there without its post", violations)
 		}
 	})
@@ -280,7 +280,7 @@ func TestWhatApCannotDoIsRefusedAtOnce(t *testing.T) {
 		_, err = w.readErr("n1", store.Query{Key: "k", Level: 77})
 		w.fails(err, store.Invalid)
 		_, err = w.readErr("n1", store.Query{Key: "k", After: store.Entry("no entry")})
-		if !mutant.M10 {
+		if !mutant.IgnoreSessionToken {
 			w.fails(err, store.Invalid)
 		}
 		for want, c := range map[store.Code][]store.Command{

@@ -118,37 +118,44 @@ func (r *Replica) answer(ctx context.Context, v *state.View, q store.Query, proo
 	return page, more, err
 }
 
-// needs returns the state that the view must cover to serve q, or an error if q is not valid.
+// needs returns the writes that this replica must have before it serves q, or an error
+// if q is not valid.
 func (r *Replica) needs(q store.Query) (codec.Need, error) {
-	if err := q.Check(); err != nil {
+	if err := checkQuery(&q); err != nil {
 		return codec.Need{}, err
 	}
+	if q.Level == store.Eventual || mutant.IgnoreSessionToken {
+		return codec.Need{}, nil
+	}
+	return codec.DecodeNeed(q.After)
+}
+
+// checkQuery returns an error if q is not valid, or an ap keyspace does not support it.
+func checkQuery(q *store.Query) error {
+	if err := q.Check(); err != nil {
+		return err
+	}
 	if q.Leases {
-		return codec.Need{}, noLease()
+		return noLease()
 	}
 	switch q.Level.Or(store.AP) {
-	case store.Eventual:
-		return codec.Need{}, nil
+	case store.Eventual, store.Bounded, store.Monotonic, store.ReadYourWrites, store.Causal:
+		return nil
 	case store.Quorum:
 		if q.Scan() {
-			return codec.Need{}, &store.Error{
+			return &store.Error{
 				Code: store.LevelUnsupported, Msg: "an ap keyspace is not scanned at level quorum: replicas at different vectors have no page in common",
 				Try: hint.NoQuorumScans.Try(),
 			}
 		}
-		fallthrough
-	case store.Bounded, store.Monotonic, store.ReadYourWrites, store.Causal:
-		if mutant.M10 {
-			return codec.Need{}, nil
-		}
-		return codec.DecodeNeed(q.After)
+		return nil
 	case store.Strong:
-		return codec.Need{}, &store.Error{
+		return &store.Error{
 			Code: store.LevelUnsupported, Msg: "an ap keyspace has no strong reads: every side of a network partition accepts writes",
 			Try: hint.NoStrongReads.Try(),
 		}
 	}
-	return codec.Need{}, &store.Error{Code: store.Invalid, Msg: q.Level.String() + " is not known", Try: "eventual, bounded, monotonic, read-your-writes, causal or quorum"}
+	return &store.Error{Code: store.Invalid, Msg: q.Level.String() + " is not known", Try: "eventual, bounded, monotonic, read-your-writes, causal or quorum"}
 }
 
 // proof returns the guarantees of an answer from this replica, without its freshness.

@@ -79,7 +79,7 @@ func (r *Replica) CheckLag(q store.Query, limit time.Duration) error {
 		return &store.Error{Code: store.Unavailable, Msg: "this replica cannot prove in time that it is up to date", Cause: cause, Try: hint.NoLeaderQuorum.Try()}
 	}
 	after, err := seenIn(q.After)
-	if v := r.machine.Current(); err == nil && v != nil && !after.reachedBy(v) && !mutant.M10 {
+	if v := r.machine.Current(); err == nil && v != nil && !after.reachedBy(v) && !mutant.IgnoreSessionToken {
 		return after.notReceived(cause)
 	}
 	return nil

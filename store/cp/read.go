@@ -154,7 +154,7 @@ func (r *Replica) acquireView(ctx context.Context, q *store.Query, began time.Ti
 		v.served = store.Strong
 	}
 	var after seen
-	if level != store.Eventual && !mutant.M10 {
+	if level != store.Eventual && !mutant.IgnoreSessionToken {
 		if after, err = seenIn(q.After); err != nil {
 			return v, err
 		}
@@ -164,8 +164,6 @@ func (r *Replica) acquireView(ctx context.Context, q *store.Query, began time.Ti
 		return v, err
 	}
 
-	// Every replica may serve a strong read, whoever leads, if it has applied the log up to an
-	// index that was confirmed after the read began.
 	var index uint64
 	var span *tracing.Origin
 	var applied string // event for the trace
@@ -184,7 +182,7 @@ func (r *Replica) acquireView(ctx context.Context, q *store.Query, began time.Ti
 		v.waitedFor, applied = "session", "applied what the session has seen"
 		span = tracing.From(ctx)
 	}
-	v.View, err = r.machine.Wait(ctx, func(v *kvstate.View) bool { return (v.Index >= index || mutant.M3) && after.reachedBy(v) })
+	v.View, err = r.awaitView(ctx, index, after)
 	if err != nil {
 		return v, r.applyError(ctx, *q, began, index, after, err)
 	}
@@ -201,6 +199,19 @@ func (r *Replica) acquireView(ctx context.Context, q *store.Query, began time.Ti
 		return v, err
 	}
 	return v, nil
+}
+
+// awaitView waits until this replica has applied the log up to the read index, and has
+// what the session has seen. It returns a view of that state, which the caller must
+// close. The index is 0 if the level needs none.
+//
+// Any replica may serve a strong read this way, if the index was confirmed after the
+// read began.
+func (r *Replica) awaitView(ctx context.Context, index uint64, session seen) (*kvstate.View, error) {
+	return r.machine.Wait(ctx, func(v *kvstate.View) bool {
+		applied := v.Index >= index || mutant.SkipApplyWait
+		return applied && session.reachedBy(v)
+	})
 }
 
 // sharedReadIndex returns a read index for a read of the batch, which may be nil. Only the first

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/dialkv/dialkv/internal/flagrule"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/internal/text/synonym"
 )
 
@@ -58,7 +59,7 @@ func ruleOf(flag *pflag.Flag) flagrule.Rule {
 }
 
 // otherVariables are the beginnings of the KV_ variables that belong to kvctl, to the commands that it runs, or to tests.
-var otherVariables = []string{"KV_HOME", "KV_CLUSTER", "KV_SEEDS", "KV_TOKEN", "KV_FENCE", "KV_WATCH_", "KV_TEST_", "KV_MUTANT"}
+var otherVariables = []string{"KV_HOME", "KV_CLUSTER", "KV_SEEDS", "KV_TOKEN", "KV_FENCE", "KV_WATCH_", "KV_TEST_"}
 
 // unknownVariables returns a warning for each KV_ variable in environ that has a value and sets no flag. A warning never
 // includes the value, which may be a secret.
@@ -68,7 +69,8 @@ func unknownVariables(set *pflag.FlagSet, environ []string, getenv func(string) 
 	for _, variable := range environ {
 		name, _, _ := strings.Cut(variable, "=")
 		isOther := slices.ContainsFunc(otherVariables, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
-		if !strings.HasPrefix(name, "KV_") || getenv(name) == "" || isOther || slices.Contains(known, name) {
+		plantsBug := mutant.Enabled && strings.HasPrefix(variable, mutant.Switch(""))
+		if !strings.HasPrefix(name, "KV_") || getenv(name) == "" || isOther || plantsBug || slices.Contains(known, name) {
 			continue
 		}
 		warning := name + " is not a setting of kvnode, so it is ignored"

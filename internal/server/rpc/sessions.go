@@ -121,7 +121,7 @@ func (p *place) readWaits(q *store.Query) bool {
 // awaitSession waits until the replica holds what the session's mark stands for. If the request limits
 // its wait, awaitSession also waits for after; otherwise the replica does.
 func (s *kv) awaitSession(ctx context.Context, at *place, after store.Entry) error {
-	if mutant.M10 {
+	if mutant.IgnoreSessionToken {
 		return nil
 	}
 	if at.wait.limit > 0 && len(after) > 0 && !at.replica.Holds(after) {

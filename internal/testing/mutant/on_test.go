@@ -11,8 +11,9 @@ import (
 )
 
 func TestOneSwitchFollowsTheEnvironment(t *testing.T) {
-	want := os.Getenv("KV_MUTANT")
-	for bug, on := range map[string]bool{"M1": M1, "M4": M4, "M20": M20, "M45": M45} {
+	selected, _ := Find(os.Getenv("KV_MUTANT"))
+	want := selected.Name
+	for bug, on := range map[string]bool{"M1": M1, "M4": AckBeforeCommit, "M20": SkipLinkFaults, "M45": M45} {
 		if on != (bug == want) {
 			t.Errorf("with KV_MUTANT=%q, %s is %v", want, bug, on)
 		}

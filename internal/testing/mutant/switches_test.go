@@ -1,53 +1,72 @@
 package mutant
 
 import (
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"go/types"
-	"slices"
-	"strings"
+	"bytes"
+	"cmp"
+	"flag"
+	"fmt"
+	"go/format"
+	"os"
 	"testing"
 )
 
-// Both builds must have a switch for every bug, without the tag the constant false and
-// with it the bug's own name, and say of each what the list says.
-func TestBothBuildsHaveASwitchForEveryBug(t *testing.T) {
-	for file, value := range map[string]func(name string) string{
-		"off.go": func(string) string { return "false" },
-		"on.go":  func(name string) string { return `name == "` + name + `"` },
-	} {
-		var found []string
-		for _, s := range switches(t, file) {
-			found = append(found, s.name)
-			if want := value(s.name); s.value != want {
-				t.Errorf("%s: %s = %s, want %s", file, s.name, s.value, want)
-			}
-			if i := slices.Index(Names(), s.name); i >= 0 && Bugs[i].Breaks != s.comment {
-				t.Errorf("%s says of %s %q, the list %q", file, s.name, s.comment, Bugs[i].Breaks)
-			}
+var rewrite = flag.Bool("rewrite", false, "write on.go and off.go from the list of bugs")
+
+const header = `// Code generated from bugs.go by go generate. DO NOT EDIT.
+
+//go:build %s
+
+package mutant
+`
+
+const withBugs = `
+import "os"
+
+// Enabled reports whether this build contains planted bugs.
+const Enabled = true
+
+var name = pick(os.Getenv(variable))
+`
+
+const withoutBugs = `
+// Enabled reports whether this build contains planted bugs.
+const Enabled = false
+
+const name = ""
+`
+
+// The switches are variables in a build with the tag, and constants in all others.
+func TestSwitchesAreCurrent(t *testing.T) {
+	on, off := fmt.Sprintf(header, "mutants")+withBugs, fmt.Sprintf(header, "!mutants")+withoutBugs
+	for _, b := range Bugs {
+		id := cmp.Or(b.Alias, b.Name)
+		comment := fmt.Sprintf("\n// %s is a planted bug: %s.\n", id, b.Breaks)
+		on += comment + fmt.Sprintf("var %s = name == %q\n", id, b.Name)
+		off += comment + fmt.Sprintf("const %s = false\n", id)
+	}
+	for file, text := range map[string]string{"on.go": on, "off.go": off} {
+		want, err := format.Source([]byte(text))
+		if err == nil && *rewrite {
+			err = os.WriteFile(file, want, 0o644)
 		}
-		if !slices.Equal(found, Names()) {
-			t.Errorf("%s has the switches %v, the list %v", file, found, Names())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := os.ReadFile(file); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s does not match bugs.go (%v): run go generate ./internal/testing/mutant", file, err)
 		}
 	}
 }
 
-type switched struct{ name, value, comment string }
-
-// switches are the declarations of a file with a comment on their line.
-func switches(t *testing.T, file string) (found []switched) {
-	t.Helper()
-	f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ast.Inspect(f, func(n ast.Node) bool {
-		spec, ok := n.(*ast.ValueSpec)
-		if ok && spec.Comment != nil && len(spec.Values) == 1 {
-			found = append(found, switched{spec.Names[0].Name, types.ExprString(spec.Values[0]), strings.TrimSpace(spec.Comment.Text())})
+func TestNameAndAliasSelectTheSameBug(t *testing.T) {
+	for _, b := range Bugs {
+		for _, value := range []string{b.Name, cmp.Or(b.Alias, b.Name)} {
+			if found, _ := Find(value); found != b || pick(value) != b.Name {
+				t.Errorf("%s selects %+v, want %+v", value, found, b)
+			}
 		}
-		return true
-	})
-	return found
+	}
+	if found, ok := Find(""); ok || pick("") != "" {
+		t.Errorf("the empty name selects %+v", found)
+	}
 }

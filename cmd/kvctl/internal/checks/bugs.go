@@ -90,7 +90,7 @@ func (h bugSelection) check() error {
 		return invalid("a row of the table", "--trial %d, there are %d rows", h.trial, len(bugs.Table))
 	}
 	for _, name := range h.only {
-		if !slices.Contains(mutant.Names(), name) {
+		if _, ok := mutant.Find(name); !ok {
 			return invalid("kvctl check bugs --list", "there is no planted bug %q", name)
 		}
 	}
@@ -103,7 +103,15 @@ func (h bugSelection) check() error {
 	return nil
 }
 
-func (h bugSelection) wants(bug string) bool { return len(h.only) == 0 || slices.Contains(h.only, bug) }
+func (h bugSelection) wants(bug string) bool {
+	return len(h.only) == 0 || slices.Contains(h.only, bug) || slices.Contains(h.only, aliasOf(bug))
+}
+
+// aliasOf returns the descriptive name of a numbered bug, or "".
+func aliasOf(name string) string {
+	bug, _ := mutant.Find(name)
+	return bug.Alias
+}
 
 // runBugs runs the selected rows one after the other, because they run in real time and would slow
 // each other down.
@@ -228,6 +236,7 @@ type bugRow struct {
 	UnitTest *bugs.Unseen  `json:"unit_test"` // fails with the bug; set if no plan catches it
 	Caught   *bool         `json:"caught"`    // null if the row was not run
 	Runs     []bugRun      `json:"runs"`
+	Alias    string        `json:"alias,omitempty"`
 	row      *bugs.Row     // nil if no plan catches the bug
 	index    int           // of row in the table
 	took     time.Duration // of all runs
@@ -264,11 +273,11 @@ func (h bugSelection) rows() (rows []*bugRow) {
 		for _, need := range row.Must {
 			plan.Needs = append(plan.Needs, row.Plan.Tell(need))
 		}
-		rows = append(rows, &bugRow{Bug: row.Bug, Breaks: bugs.Breaks(row.Bug), Plan: plan, CaughtBy: row.CaughtBy, As: string(row.As), Runs: []bugRun{}, row: row, index: i})
+		rows = append(rows, &bugRow{Bug: row.Bug, Alias: aliasOf(row.Bug), Breaks: bugs.Breaks(row.Bug), Plan: plan, CaughtBy: row.CaughtBy, As: string(row.As), Runs: []bugRun{}, row: row, index: i})
 	}
 	for i := range bugs.Missed {
 		if m := &bugs.Missed[i]; h.wants(m.Bug) {
-			rows = append(rows, &bugRow{Bug: m.Bug, Breaks: bugs.Breaks(m.Bug), CaughtBy: []string{}, UnitTest: m, Runs: []bugRun{}})
+			rows = append(rows, &bugRow{Bug: m.Bug, Alias: aliasOf(m.Bug), Breaks: bugs.Breaks(m.Bug), CaughtBy: []string{}, UnitTest: m, Runs: []bugRun{}})
 		}
 	}
 	return rows
@@ -304,8 +313,12 @@ func (cs *Commands) showBugs(rows []*bugRow) error {
 }
 
 func (r *bugRow) line() []string {
+	name := r.Bug
+	if r.Alias != "" {
+		name += " (" + r.Alias + ")"
+	}
 	if r.row == nil {
-		return []string{r.Bug, r.Breaks, "–", "–", r.UnitTest.Test + " of " + r.UnitTest.Package, "–", "–", "–", "no plan: " + r.UnitTest.Why}
+		return []string{name, r.Breaks, "–", "–", r.UnitTest.Test + " of " + r.UnitTest.Package, "–", "–", "–", "no plan: " + r.UnitTest.Why}
 	}
 	needs, caught, seed, took, sentence := cmp.Or(strings.Join(r.Plan.Needs, ", "), "–"), "–", "–", "–", ""
 	if r.Caught != nil {
@@ -324,5 +337,5 @@ func (r *bugRow) line() []string {
 			caught += fmt.Sprintf(", %d of %d", hits, len(r.Runs))
 		}
 	}
-	return []string{r.Bug, r.Breaks, r.row.Plan.String(), needs, strings.Join(r.CaughtBy, ", "), caught, seed, took, sentence}
+	return []string{name, r.Breaks, r.row.Plan.String(), needs, strings.Join(r.CaughtBy, ", "), caught, seed, took, sentence}
 }

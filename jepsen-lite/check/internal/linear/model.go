@@ -11,7 +11,7 @@ import (
 // This file has the models with which Porcupine searches. Each has one register. Keys are always searched separately,
 // because linearizability is a local property (Herlihy & Wing, theorem 1).
 
-// operations returns the acts as the input of the models.
+// operations returns the acts as Porcupine's input, each with its call and return time.
 func operations(acts []record.Act) []porcupine.Operation {
 	out := make([]porcupine.Operation, 0, len(acts))
 	for i := range acts {
@@ -95,6 +95,7 @@ func holding(value string) record.Register { return record.Register{Present: tru
 
 var seed = maphash.MakeSeed()
 
+// modelOf returns a model for Porcupine, from an initial state and a step function.
 func modelOf[State comparable](initial State, step func(State, *record.Act) (State, bool)) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return initial },

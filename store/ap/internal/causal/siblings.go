@@ -32,7 +32,7 @@ type Write struct {
 // Apply returns the siblings after w, in dot order. It does not change its arguments. The result
 // shares values with them.
 func Apply(siblings []Sibling, w Write) []Sibling {
-	if w.Count != nil {
+	if w.Count != nil { // counters have a rule of their own
 		return count(siblings, w)
 	}
 	next := make([]Sibling, 0, max(1, len(siblings)+1-len(w.Supersedes)))
@@ -44,17 +44,21 @@ func Apply(siblings []Sibling, w Write) []Sibling {
 	if w.Delete {
 		return next
 	}
-	at, _ := slices.BinarySearchFunc(next, w.Dot, func(s Sibling, d Dot) int { return s.Dot.Compare(d) })
-	return slices.Insert(next, at, Sibling{Dot: w.Dot, Stamp: w.Stamp, Field: w.Field, Value: w.Value, Deadline: w.Deadline})
+	return insert(next, &w)
 }
 
-// Supersedes returns the dots, in order, of the siblings that c covers.
+// insert adds the value of w to siblings that are in dot order.
+func insert(siblings []Sibling, w *Write) []Sibling {
+	at, _ := slices.BinarySearchFunc(siblings, w.Dot, func(s Sibling, d Dot) int { return s.Dot.Compare(d) })
+	return slices.Insert(siblings, at, Sibling{Dot: w.Dot, Stamp: w.Stamp, Field: w.Field, Value: w.Value, Deadline: w.Deadline})
+}
+
+// Supersedes returns the dots of the siblings that the writer has read. The coordinator,
+// which is the replica that accepts the write, calls it. The others get only this list.
 //
-// This list replaces the context at every replica. Consider a sibling that another replica holds
-// when the write arrives. If the coordinator did not know it, no context could cover it. If the
-// coordinator still held it, it is in the list if the context covers it. If the coordinator had
-// already removed it, the write that superseded it is causally before this one, and was applied at
-// the other replica first.
+// The list is enough for them. The coordinator waits until it has all writes of the
+// context. So a sibling that the writer has read is either in the list, or was removed
+// by an earlier write, which every replica applies before this one.
 func (c Context) Supersedes(siblings []Sibling) []Dot {
 	var dots []Dot
 	for _, s := range siblings {

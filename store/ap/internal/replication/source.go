@@ -241,9 +241,14 @@ func (s *source) confirmed() *causal.History {
 	return s.have
 }
 
-// has reports whether the peer has a write: the peer has confirmed it, or has written it itself.
-func (s *source) has(have *causal.History, d causal.Dot) bool {
-	return d.Actor == s.author || have.Has(d)
+// mustSend reports whether the peer needs the write d. have is the peer's version
+// vector. Any replica may have accepted the write, so writes travel around a cut link.
+func (s *source) mustSend(have *causal.History, d causal.Dot) bool {
+	if mutant.SendOnlyOwnWrites && d.Actor != s.e.tracker.Actors.Own() {
+		return false
+	}
+	fromPeer := d.Actor == s.author
+	return !fromPeer && !have.Has(d)
 }
 
 // takeProbe returns the newest probe without an answer, or 0, and the newest closure that the peer
@@ -365,7 +370,7 @@ func (s *source) collect(l *look, v *state.View) error {
 			l.behind = true
 			break
 		}
-		skip := merged != nil || s.has(have, d) || mutant.M9 && d.Actor != s.e.tracker.Actors.Own()
+		skip := merged != nil || !s.mustSend(have, d)
 		if !skip && len(l.writes) > 0 && size+len(entry.Raw) > frameBytes {
 			break
 		}

@@ -91,8 +91,7 @@ func Open(cfg Config) (_ *Applier, err error) {
 		return nil, err
 	}
 	a.state.cache.Budget = cfg.Recent
-	a.state.prune = mutant.M17 && cfg.Policy == store.LWW || mutant.M13 && cfg.Policy == store.Siblings
-	a.state.tie = mutant.M14 && cfg.Policy == store.LWW
+	a.state.policy = cfg.Policy
 	if err := a.loadMembers(); err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
 )
@@ -85,8 +86,7 @@ type state struct {
 	remote   uint64 // number of entries applied from peers in this life
 	clock    causal.Clock
 	requests *requests
-	prune    bool             // planted bugs M13 and M17: keep only the winner of a key
-	tie      bool             // planted bug M14: of stamps in one millisecond, keep the one that arrived last
+	policy   store.Policy     // only planted bugs use it
 	merging  bool             // a snapshot is being merged, and no other writes of peers are applied
 	deps     token.Deps       // dependencies of the writes in other groups
 	lives    []causal.Actor   // earlier actors of this replica that are not closed
@@ -167,19 +167,34 @@ func (s *state) drop() {
 	clear(s.pending)
 }
 
-// apply adds an entry to the batch. It must be the next one of its actor, and all its dependencies
-// must have been applied.
+// apply adds a write to the batch: the key's new siblings, and an entry in the log.
+// The write must be the next one of its actor, and its causes must have been applied.
 func (s *state) apply(e *codec.Entry) error {
-	before, partial, err := s.names(e.Key)
-	if err == nil && partial && !slices.Contains(e.Supersedes, before[0].Dot) {
-		before, err = s.read(e.Key) // the value stays, so it must be complete
-	}
+	before, err := s.siblingsBefore(e)
 	if err != nil {
 		return err
 	}
-	foldAtOnce(before, &e.Write)
-	removeByName(before, &e.Write)
-	after := s.pruned(causal.Apply(before, e.Write), e.Dot)
+	after := causal.Apply(before, e.Write)
+	if mutant.Enabled {
+		after = s.applyWithBugs(before, &e.Write)
+	}
+	s.vector.Set(e.Dot)
+	s.clock.Observe(e.Stamp)
+	s.deps = s.deps.Join(e.Deps) // the causes that are in other groups
+	return s.storeWrite(e, before, after)
+}
+
+// siblingsBefore returns the siblings of a write's key. It may leave out a value that the write supersedes.
+func (s *state) siblingsBefore(e *codec.Entry) ([]causal.Sibling, error) {
+	before, partial, err := s.names(e.Key)
+	if err == nil && partial && !slices.Contains(e.Supersedes, before[0].Dot) {
+		return s.read(e.Key) // the value stays, so it must be complete
+	}
+	return before, err
+}
+
+// storeWrite adds the key's row and the log entry of a write to the batch. They share a large value.
+func (s *state) storeWrite(e *codec.Entry, before, after []causal.Sibling) error {
 	var links []engine.Link
 	var value engine.ValueID
 	if len(e.Value) >= engine.LargeValue && isSole(after) && after[0].Dot == e.Dot && s.space.Engine().CanLink() {
@@ -189,35 +204,17 @@ func (s *state) apply(e *codec.Entry) error {
 		}
 	}
 	s.store(e.Key, before, after, value)
-	s.vector.Set(e.Dot)
 	if !slices.ContainsFunc(after, func(is causal.Sibling) bool { return is.Dot == e.Dot }) {
 		if s.removedShared {
 			s.removed, s.removedShared = s.removed.Clone(), false
 		}
 		s.removed.Set(e.Dot)
 	}
-	s.deps = s.deps.Join(e.Deps)
-	s.clock.Observe(e.Stamp)
 	if err := s.append(e.Raw, siblingsRow(e, after), links); err != nil {
 		return err
 	}
 	s.milestone(e.Dot)
 	return nil
-}
-
-// pruned returns the siblings that the planted bugs keep after a write.
-func (s *state) pruned(siblings []causal.Sibling, wrote causal.Dot) []causal.Sibling {
-	winner, ok := causal.Winner(siblings)
-	switch {
-	case ok && s.prune:
-		return []causal.Sibling{winner}
-	case s.tie:
-		came := slices.IndexFunc(siblings, func(is causal.Sibling) bool { return is.Dot == wrote })
-		return slices.DeleteFunc(slices.Clone(siblings), func(is causal.Sibling) bool {
-			return came >= 0 && is.Stamp.Time().Equal(siblings[came].Stamp.Time()) && is.Dot != wrote
-		})
-	}
-	return siblings
 }
 
 // commit writes the batch to the engine. If it returns an error, the engine has failed.
@@ -263,29 +260,4 @@ func (s *state) rows(row byte, failed *error) iter.Seq2[[]byte, []byte] {
 		defer view.Close()
 		view.Scan([]byte{row}, []byte{row + 1}, failed)(yield)
 	}
-}
-
-// foldAtOnce is the planted bug M36: it treats an actor's sum as one value. A delete removes it
-// only at replicas that hold exactly that value.
-func foldAtOnce(siblings []causal.Sibling, w *causal.Write) {
-	if !mutant.M36 || w.Count == nil || !w.Delete {
-		return
-	}
-	var left causal.Write
-	left.Count = &causal.Count{}
-	for i, d := range w.Supersedes {
-		if slices.ContainsFunc(siblings, func(s causal.Sibling) bool { return s.Dot == d }) {
-			left.Supersedes, left.Count.Totals = append(left.Supersedes, d), append(left.Count.Totals, w.Count.Totals[i])
-		}
-	}
-	w.Supersedes, w.Count = left.Supersedes, left.Count
-}
-
-// removeByName is the planted bug M43: a remove deletes the current value of its member or field at
-// each replica, and not the value that its coordinator had.
-func removeByName(siblings []causal.Sibling, w *causal.Write) {
-	if !mutant.M43 || !w.Delete || w.Field == "" {
-		return
-	}
-	w.Supersedes = dotsOf(slices.DeleteFunc(slices.Clone(siblings), func(s causal.Sibling) bool { return s.Field != w.Field }))
 }

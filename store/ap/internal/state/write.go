@@ -15,7 +15,9 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
+	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -91,7 +93,7 @@ func newWriteQueue(rounds *groupcommit.Rounds) *groupcommit.Queue[*Write] {
 
 // Write executes a write, and returns when it is as durable as the keyspace demands. The error is Unknown if
 // ctx ends or the storage fails while the write is on its way to the disk. After any other error, the write
-// is not applied.
+// is not applied. A soft deadline of ctx moves while commits advance.
 func (a *Applier) Write(ctx context.Context, w *Write) (Result, error) {
 	if ctx.Err() != nil {
 		return Result{}, store.Expired(ctx, "earlier writes to be saved")
@@ -105,6 +107,14 @@ func (a *Applier) Write(ctx context.Context, w *Write) (Result, error) {
 			Msg: fmt.Sprintf("too many writes wait at this node; the limit is %d writes or %d bytes", queueLen, queueBytes),
 		}
 	}
+	began := time.Now()
+	select { // most writes end here, and need no timers of their own
+	case <-w.done:
+		return w.result, w.err
+	case <-a.stopped:
+	case <-deadline.Quiet(ctx):
+	}
+	defer deadline.ExtendSince(ctx, began, func(began time.Time) bool { return a.Commits.Advancing(began, stall.Timeout) })()
 	select {
 	case <-w.done:
 		return w.result, w.err
@@ -224,6 +234,7 @@ func (a *Applier) execute(g *group, w *Write) (Result, error) {
 	return did, a.state.record(e, did)
 }
 
+// nextDot returns the dot for the next write that this replica accepts.
 func (a *Applier) nextDot() causal.Dot {
 	return causal.Dot{Actor: a.state.own, N: a.state.vector.Get(a.state.own) + 1}
 }

@@ -78,30 +78,45 @@ var _ raft.BatchingFSM = (*fsm)(nil)
 // errStopped is the answer to entries after the machine has failed.
 var errStopped = errors.New("cp: the state machine has stopped")
 
-// ApplyBatch applies committed entries.
+// ApplyBatch applies committed entries, and returns a result for each. Raft calls it
+// on every replica, in the order of the log.
 func (f *fsm) ApplyBatch(logs []*raft.Log) (results []any) {
 	defer f.dog.watch("a write of the state")()
+	f.awaitOwnDisk(logs)
+	if f.broken == nil {
+		var err error
+		results, err = f.machine.Apply(entriesOf(logs))
+		f.fail(err)
+	}
+	if f.broken != nil {
+		return slices.Repeat([]any{errStopped}, len(logs))
+	}
+	f.noteApplied(logs)
+	return results
+}
+
+// awaitOwnDisk waits until committed entries are on this member's disk, and then announces that they are being applied.
+// It stops the machine if the disk fails.
+func (f *fsm) awaitOwnDisk(logs []*raft.Log) {
 	f.note(logs, "committed")
 	if waited, err := f.log.awaitPersisted(logs[len(logs)-1].Index); waited {
 		f.fail(err)
 		f.note(logs, "on the disk of the leader")
 	}
 	f.applying.All()
-	if f.broken == nil {
-		entries := make([]Entry, len(logs))
-		for i, log := range logs {
-			entries[i] = Entry{Index: log.Index, Term: log.Term, Proposed: log.Type == raft.LogCommand, Data: log.Data}
-		}
-		var err error
-		results, err = f.machine.Apply(entries)
-		f.fail(err)
-	}
-	if f.broken != nil {
-		return slices.Repeat([]any{errStopped}, len(logs))
-	}
+}
+
+func (f *fsm) noteApplied(logs []*raft.Log) {
 	f.inst.progress.Note()
 	f.log.noteApplied(logs[len(logs)-1].Index)
-	return results
+}
+
+func entriesOf(logs []*raft.Log) []Entry {
+	entries := make([]Entry, len(logs))
+	for i, log := range logs {
+		entries[i] = Entry{Index: log.Index, Term: log.Term, Proposed: log.Type == raft.LogCommand, Data: log.Data}
+	}
+	return entries
 }
 
 // Apply applies one entry. Raft uses ApplyBatch.
@@ -162,19 +177,25 @@ type Proposal struct {
 	traced *byte            // its key in fsm.spans, or nil
 }
 
-// Propose passes an entry to Raft and returns without waiting for its result. The spans in traced,
-// which may be nil, get an event at each stage. The caller must pass each proposal to Result, in order.
+// Propose passes an entry to Raft, and does not wait for its result. The caller must
+// pass each proposal to Result, in order. The spans in traced get an event at each stage.
 func (g *Group) Propose(data []byte, traced []*tracing.Origin) Proposal {
 	p := Proposal{Applying: g.fsm.applying.Next()}
 	if g.log.transfers.Load() > 0 {
-		return p
+		return p // the leader is handing over to another, so Result returns NotLeader
 	}
-	if len(traced) > 0 && len(data) > 0 {
-		p.traced = &data[0]
-		g.fsm.spans.Store(p.traced, traced)
-	}
+	p.traced = g.fsm.trace(data, traced)
 	p.future = g.inst.raft.Load().ApplyLog(raft.Log{Data: data}, EnqueueTimeout)
 	return p
+}
+
+// trace stores the spans of an entry, and returns their key in f.spans. It returns nil if there are none.
+func (f *fsm) trace(data []byte, traced []*tracing.Origin) *byte {
+	if len(traced) == 0 || len(data) == 0 {
+		return nil
+	}
+	f.spans.Store(&data[0], traced)
+	return &data[0]
 }
 
 // MajorityDistance returns the round trip to the nearest majority if appends to it are pipelined, and otherwise 0.

@@ -282,14 +282,25 @@ func (g *Group) start(life context.Context) (*raft.Raft, error) {
 		return nil, err
 	}
 	g.timers.net, g.timers.inbox, g.log.retention.net = trans, in, trans
-	ra, err := g.newRaft(raftnet.Planted(trans))
+	ra, err := g.startRaft(raftnet.Planted(trans))
 	if err != nil {
 		return nil, errors.Join(err, trans.Close())
 	}
 	return ra, nil
 }
 
-func (g *Group) newRaft(trans raft.Transport) (*raft.Raft, error) {
+// newRaft gives hashicorp/raft its state machine, storage and network, and starts it.
+func (g *Group) newRaft(network raft.Transport) (*raft.Raft, error) {
+	var (
+		machine   raft.FSM           = g.fsm
+		entries   raft.LogStore      = outlinedLog{g.log}
+		votes     raft.StableStore   = g.log
+		snapshots raft.SnapshotStore = snapshotStore{g.log.snaps, g.log}
+	)
+	return raft.NewRaft(g.raftConfig(), machine, entries, votes, snapshots, network)
+}
+
+func (g *Group) raftConfig() *raft.Config {
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(g.cfg.Node)
 	conf.HeartbeatTimeout = g.cfg.Timing.Heartbeat
@@ -303,6 +314,11 @@ func (g *Group) newRaft(trans raft.Transport) (*raft.Raft, error) {
 	conf.NoLegacyTelemetry = true
 	conf.ShutdownOnRemove = false // Run would not notice
 	conf.Logger = g.cfg.Events.Logger
+	return conf
+}
+
+// startRaft writes the first entry if the group is new, and starts Raft.
+func (g *Group) startRaft(trans raft.Transport) (*raft.Raft, error) {
 	if err := g.log.bootstrap(g.cfg.Bootstrap, g.service.Bootstrapped); err != nil {
 		return nil, err
 	}
@@ -313,7 +329,7 @@ func (g *Group) newRaft(trans raft.Transport) (*raft.Raft, error) {
 	g.inst.starting.Store(true)
 	go func() {
 		defer close(done)
-		ra, err = raft.NewRaft(conf, g.fsm, outlinedLog{g.log}, g.log, snapshotStore{g.log.snaps, g.log}, trans)
+		ra, err = g.newRaft(trans)
 	}()
 	if <-done; ra == nil && err == nil {
 		err = <-g.inst.broken

@@ -29,8 +29,8 @@ func outlinedWith(t *testing.T, applied uint64, sizes ...int) outlinedLog {
 	return outlinedLog{g.log}
 }
 
-// entriesOf reads the entries from lo to hi, as Raft does for an append.
-func entriesOf(t *testing.T, log outlinedLog, lo, hi uint64) (entries []*raft.Log) {
+// readEntries reads the entries from lo to hi, as Raft does for an append.
+func readEntries(t *testing.T, log outlinedLog, lo, hi uint64) (entries []*raft.Log) {
 	t.Helper()
 	for i := lo; i <= hi; i++ {
 		entry := new(raft.Log)
@@ -43,7 +43,7 @@ func entriesOf(t *testing.T, log outlinedLog, lo, hi uint64) (entries []*raft.Lo
 }
 
 func TestOnlyAppliedCommandsAreOutlined(t *testing.T) {
-	entries := entriesOf(t, outlinedWith(t, 2, 10, 10), 1, 3)
+	entries := readEntries(t, outlinedWith(t, 2, 10, 10), 1, 3)
 	if e := entries[0]; e.Type != raft.LogConfiguration || len(e.Data) == 0 {
 		t.Errorf("the configuration is read as %+v", e)
 	}
@@ -67,7 +67,7 @@ func TestAppendIsCutByBytesAndKeepsOneEntry(t *testing.T) {
 		{[]int{10, 3 * limit}, 1},
 	} {
 		log := outlinedWith(t, 3, c.sizes...)
-		entries, err := log.Load(entriesOf(t, log, 2, uint64(1+len(c.sizes))), limit)
+		entries, err := log.Load(readEntries(t, log, 2, uint64(1+len(c.sizes))), limit)
 		if err != nil || len(entries) != c.want {
 			t.Fatalf("%v: %d entries, want %d: %v", c.sizes, len(entries), c.want, err)
 		}
@@ -81,7 +81,7 @@ func TestAppendIsCutByBytesAndKeepsOneEntry(t *testing.T) {
 
 func TestOutlineOfARemovedEntryIsNotSent(t *testing.T) {
 	log := outlinedWith(t, 2, 10)
-	removed, replaced := entriesOf(t, log, 2, 2), entriesOf(t, log, 2, 2)
+	removed, replaced := readEntries(t, log, 2, 2), readEntries(t, log, 2, 2)
 	if err := log.DeleteRange(1, 2); err != nil {
 		t.Fatal(err)
 	}

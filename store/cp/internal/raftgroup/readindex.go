@@ -247,33 +247,38 @@ func (r *rounds) askLeader(ctx context.Context, ra *raft.Raft) (uint64, error) {
 	return resp.GetReadIndex().Index, nil
 }
 
-// confirmLeader returns the commit index once a majority of voters has said that it is at no later
-// term. Because the index is noted first, it covers every write acknowledged before the call.
+// confirmLeader returns the commit index, after a majority of the voters has confirmed
+// that none of them is at a later term. The index is noted first, so it covers every
+// write that was acknowledged before the call.
 //
-// A voter raises its term on disk before it votes, so a later leader's majority would share a voter
-// with this one. Replies to earlier requests and votes of non-voters prove nothing and are not
-// counted. Raft's VerifyLeader counts both.
+// A voter stores a new term before it votes, so a later leader's majority would share a
+// voter with this one. Responses to earlier requests and those of non-voters prove
+// nothing. Raft's VerifyLeader counts both, so confirmLeader does not use it.
 func (r *rounds) confirmLeader(ctx context.Context, ra *raft.Raft) (uint64, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	term := ra.CurrentTerm()
-	// A leader knows its commit index only once an entry of its own term is committed: see
-	// watchLeadership.
-	opened := func(_, applied uint64) bool { return applied == term || ra.CurrentTerm() != term || mutant.M31 }
-	if _, err := r.machine.AwaitApplied(ctx, opened); err != nil {
+	// A new leader knows the commit index only after it has committed an entry itself.
+	ownEntry := func(_, appliedTerm uint64) bool {
+		return appliedTerm == term || ra.CurrentTerm() != term || mutant.SkipOwnTermWait
+	}
+	if _, err := r.machine.AwaitApplied(ctx, ownEntry); err != nil {
 		return 0, err
 	}
 	index := ra.CommitIndex()
-	if mutant.M2 || mutant.M24 {
-		return index, r.plantedCheck(ctx, ra)
+	if mutant.TrustOwnLeadership {
+		return index, nil
 	}
-
+	if mutant.CountOldResponses {
+		return index, r.verifyLeader(ctx, ra)
+	}
 	members := ra.GetConfiguration().Configuration().Servers
 	if err := r.askVoters(ctx, members, term); err != nil {
 		return 0, err
 	}
 	if !stillLeads(ra, term, members) {
-		return 0, &store.Error{Code: store.Unavailable, Msg: "leadership or membership changed during the round"}
+		const msg = "leadership or membership changed during the round"
+		return 0, &store.Error{Code: store.Unavailable, Msg: msg}
 	}
 	return index, nil
 }
@@ -401,12 +406,9 @@ func (r *rounds) electorate(members []raft.Server) (others []string, own, voters
 	return others, own, voters
 }
 
-// plantedCheck replaces the question to the voters. Mutant M2 asks nobody. M24 is Raft's own check,
-// which also counts the replies to requests that it had sent before.
-func (r *rounds) plantedCheck(ctx context.Context, ra *raft.Raft) error {
-	if mutant.M2 {
-		return nil
-	}
+// verifyLeader is the planted bug CountOldResponses. It uses Raft's own check, which also counts the
+// responses to requests that it had sent before.
+func (r *rounds) verifyLeader(ctx context.Context, ra *raft.Raft) error {
 	verified := make(chan error, 1)
 	go func() { verified <- r.inst.futures.await(ra.VerifyLeader) }()
 	select {
