@@ -174,3 +174,31 @@ func TestWriteWithASharedTimerEndsOnTime(t *testing.T) {
 		})
 	}
 }
+
+func TestNextBatchWaitsOnlyForCallersThatHaveNotReturned(t *testing.T) {
+	const callers = 10
+	for name, c := range map[string]struct {
+		stage                        int32
+		queuedAtResult, queued, want int
+	}{
+		"no result yet":            {proposed, 0, 6, callers},
+		"some have returned":       {finished, 0, 6, 4},
+		"others were queued":       {finished, 6, 6, callers},
+		"both":                     {finished, 6, 9, 7},
+		"new callers came as well": {finished, 0, 15, 0},
+	} {
+		p := proposer{queue: newQueue(nil)}
+		for range c.queued {
+			p.queue.Put(new(pending))
+		}
+		entry := proposal{queuedAtResult: c.queuedAtResult}
+		for range callers {
+			command := new(pending)
+			command.stage.Store(c.stage)
+			entry.commands = append(entry.commands, command)
+		}
+		if got := p.callersAway(&entry); got != c.want {
+			t.Errorf("%s: %d callers are away, want %d", name, got, c.want)
+		}
+	}
+}

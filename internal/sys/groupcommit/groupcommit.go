@@ -33,7 +33,7 @@ const keptRoom = 64
 // Limit is a number of writes and the sum of their sizes.
 type Limit struct{ Writes, Bytes int }
 
-// Queue holds writes in the order of their arrival. Any goroutine may call Put and Bytes. Only the
+// Queue holds writes in the order of their arrival. Any goroutine may call Put, Len and Bytes. Only the
 // committer calls the other methods.
 type Queue[W any] struct {
 	limit, batch Limit
@@ -82,6 +82,13 @@ func (q *Queue[W]) Put(w W) bool {
 		q.rounds.noteWrite()
 	}
 	return true
+}
+
+// Len returns the number of queued writes.
+func (q *Queue[W]) Len() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.list) - q.first
 }
 
 // Bytes returns the size of the queued writes.
