@@ -153,6 +153,7 @@ check_compatibility() {
 	buffered_step "compatibility: Go API" go -C tools run ./compat api "$@"
 	buffered_step "compatibility: RPCs" check_proto "$@"
 	buffered_step "compatibility: HTTP routes" go -C tools run ./compat routes "$@"
+	buffered_step "compatibility: stored rows" go -C tools run ./compat rows "$@"
 }
 
 # missing_packages prints the Debian packages that the checks need and this machine lacks.

@@ -6,6 +6,7 @@
 //	go -C tools run ./compat commands   commands and flags
 //	go -C tools run ./compat proto      the protobuf API
 //	go -C tools run ./compat routes     the HTTP routes
+//	go -C tools run ./compat rows       the rows that cp replicas store for random commands
 //	go -C tools run ./compat behavior   failures and latency of random workloads; -h lists its flags
 //	go -C tools run ./compat cost       the instructions of a put and a get; -h lists its flags
 //	go -C tools run ./compat programs 0.8.0
@@ -29,6 +30,7 @@ var checks = map[string]func(ctx context.Context, root string, r release) ([]str
 	"commands": brokenCommands,
 	"proto":    brokenProto,
 	"routes":   brokenRoutes,
+	"rows":     brokenRows,
 }
 
 func main() {
@@ -74,7 +76,7 @@ func execute(ctx context.Context, args []string) error {
 	case len(args) == 2 && checks[args[0]] != nil && args[1] == "newest":
 		return compare(ctx, root, args[0], releases[len(releases)-1:])
 	}
-	return fmt.Errorf("%q: api|commands|proto|routes [newest], behavior|cost [FLAG…], programs RELEASE, or types GOOS…", args)
+	return fmt.Errorf("%q: api|commands|proto|routes|rows [newest], behavior|cost [FLAG…], programs RELEASE, or types GOOS…", args)
 }
 
 // compare runs the named check against each of the given releases.
