@@ -21,7 +21,7 @@ func TestSeedDeterminesTheWorkload(t *testing.T) {
 	}
 }
 
-// docs/compatibility.md names some of these seeds.
+// tools/compat/tradeoffs.go names some of these seeds.
 func TestFirstThousandSeedsKeepTheirWorkloads(t *testing.T) {
 	digest := sha256.New()
 	for seed := range uint64(1000) {

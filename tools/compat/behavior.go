@@ -79,7 +79,7 @@ func compareBehavior(ctx context.Context, root string, args []string) error {
 		if err != nil {
 			return err
 		}
-		comparisons = append(comparisons, &comparison{baseline: baseline, subject: subject, verbose: f.verbose})
+		comparisons = append(comparisons, &comparison{baseline: baseline, subject: subject, tradeoffs: tradeoffs, verbose: f.verbose})
 	}
 	for n := range f.count {
 		for _, c := range comparisons {
@@ -100,6 +100,7 @@ func compareBehavior(ctx context.Context, root string, args []string) error {
 // comparison compares the subject with one release, and counts the verdicts.
 type comparison struct {
 	baseline, subject *workloadRunner
+	tradeoffs         []tradeoff
 	verbose           bool
 	counts            [verdicts]int
 }
@@ -122,6 +123,13 @@ func (c *comparison) check(ctx context.Context, seed uint64) error {
 		}
 	}
 	found := judgeRuns(before, after)
+	if found == slower {
+		factor := float64(meanLatency(after...)) / float64(meanLatency(before...))
+		if t, ok := findTradeoff(c.tradeoffs, seed, c.baseline.release, factor); ok {
+			fmt.Printf("accepted seed %d against %s, which takes %.2f times as long: %s\n", seed, c.baseline, factor, t.reason)
+			found = tradedOff
+		}
+	}
 	c.counts[found]++
 	c.report(seed, found, before, after)
 	return nil
@@ -140,7 +148,7 @@ func (c *comparison) report(seed uint64, found verdict, before, after []outcome)
 		fmt.Printf("skipped seed %d, because it aborts on %s: %s\n", seed, c.baseline, last.Aborted)
 	case c.verbose && found == demanding:
 		fmt.Printf("skipped seed %d, because it is not harmless on %s: %s\n", seed, c.baseline, last.Workload)
-	case c.verbose:
+	case c.verbose && found == unharmed:
 		fmt.Printf("ok seed %d against %s: %s\n", seed, c.baseline, last.Workload)
 	}
 	if c.verbose {
@@ -186,7 +194,7 @@ func (c *comparison) rerunCommand(seed uint64) string {
 func (c *comparison) foundHarm() bool { return c.counts[failing]+c.counts[slower] > 0 }
 
 func (c *comparison) summary() string {
-	checked := c.counts[unharmed] + c.counts[failing] + c.counts[slower]
-	return fmt.Sprintf("%s against %s: %d drawn, %d checked, %d failing, %d slower",
-		c.subject, c.baseline, checked+c.counts[demanding], checked, c.counts[failing], c.counts[slower])
+	checked := c.counts[unharmed] + c.counts[failing] + c.counts[slower] + c.counts[tradedOff]
+	return fmt.Sprintf("%s against %s: %d drawn, %d checked, %d failing, %d slower, %d accepted",
+		c.subject, c.baseline, checked+c.counts[demanding], checked, c.counts[failing], c.counts[slower], c.counts[tradedOff])
 }

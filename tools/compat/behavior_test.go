@@ -137,6 +137,36 @@ func TestOnlySuspiciousWorkloadsAreRepeated(t *testing.T) {
 	}
 }
 
+func TestTradeoffAcceptsOnlyWhatItNames(t *testing.T) {
+	older, newest, newer := releases[5], releases[6], releases[7]
+	for name, c := range map[string]struct {
+		seed     uint64
+		baseline release
+		after    outcome
+		want     verdict
+	}{
+		"as slow as allowed": {1, newest, slowRun, tradedOff},
+		"an older release":   {1, older, slowRun, tradedOff},
+		"a newer release":    {1, newer, slowRun, slower},
+		"another seed":       {2, newest, slowRun, slower},
+		"even slower":        {1, newest, runOf(201*ms, 400*ms, 0), slower},
+		"a failed call":      {1, newest, runOf(200*ms, 400*ms, 1), failing},
+	} {
+		compared := comparison{
+			baseline:  runnerWith(t, slices.Repeat([]outcome{usualRun}, minRuns)),
+			subject:   runnerWith(t, slices.Repeat([]outcome{c.after}, minRuns)),
+			tradeoffs: []tradeoff{{seeds: []uint64{c.seed}, newest: newest.number, factor: 2}},
+		}
+		compared.baseline.release = c.baseline
+		if err := compared.check(t.Context(), 1); err != nil {
+			t.Fatal(err)
+		}
+		if compared.counts[c.want] != 1 || compared.foundHarm() != (c.want != tradedOff) {
+			t.Errorf("%s: got the counts %v, want verdict %d", name, compared.counts, c.want)
+		}
+	}
+}
+
 func TestBehaviorComparesWithEveryReleaseThatRunsWorkloads(t *testing.T) {
 	f, err := parseBehaviorFlags(nil)
 	if err != nil {

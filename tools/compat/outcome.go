@@ -40,6 +40,8 @@ const (
 	unharmed
 	failing
 	slower
+	// tradedOff means that the workload is slower, and that a tradeoff allows this.
+	tradedOff
 	verdicts
 )
 
