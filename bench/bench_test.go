@@ -332,6 +332,7 @@ func TestFlagsRefuse(t *testing.T) {
 		"-rounds 0", "-time 0s", "-full -clients 3", "put",
 		"-wait 0s", "-full -storage", "-full -keys 5", "-storage -ops put", "-growth -ops put", "-growth -storage", "-scale -full", "-scale -keys 5",
 		"-calls -clients 3", "-calls -full", "-calls -ops put", "-ops watch -value 7", "-regions -full", "-regions -json", "-regions -ops scan",
+		"-long-link -ops put", "-long-link -regions",
 	} {
 		if _, err := parse(strings.Fields(args)); err == nil {
 			t.Errorf("%s was accepted", args)

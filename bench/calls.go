@@ -23,6 +23,11 @@ type caller interface {
 	watch(ctx context.Context, r request) (watcher, error)
 }
 
+// defaultReader is a connection to dialkv that reads at the default level of its keyspace.
+type defaultReader interface {
+	defaultGet(ctx context.Context, r request) error
+}
+
 const (
 	// ttl is that of all leases, locks and keys. It is etcd's default for a session.
 	ttl = time.Minute
@@ -39,6 +44,7 @@ const (
 	put method = iota
 	get
 	staleGet
+	defaultGet
 	scanShort
 	scanFirst
 	scanAll
@@ -71,6 +77,8 @@ func (m method) send(ctx context.Context, c connection, of row, n int, r request
 		return c.get(ctx, r)
 	case staleGet:
 		return c.staleGet(ctx, r)
+	case defaultGet:
+		return c.(defaultReader).defaultGet(ctx, r)
 	case scanFirst:
 		r.key = keyPrefix(of.Value)
 		return c.(queue).first(ctx, r)

@@ -175,15 +175,17 @@ func (d dialkvConnection) put(ctx context.Context, r request) error {
 }
 
 func (d dialkvConnection) get(ctx context.Context, r request) error {
-	return d.read(ctx, r, store.Strong)
+	return d.read(ctx, r, client.At(store.Strong))
 }
 
 func (d dialkvConnection) staleGet(ctx context.Context, r request) error {
-	return d.read(ctx, r, store.Eventual)
+	return d.read(ctx, r, client.At(store.Eventual))
 }
 
-func (d dialkvConnection) read(ctx context.Context, r request, level store.Level) error {
-	item, err := d.keyspace(r).Get(ctx, r.key, client.At(level))
+func (d dialkvConnection) defaultGet(ctx context.Context, r request) error { return d.read(ctx, r) }
+
+func (d dialkvConnection) read(ctx context.Context, r request, opts ...client.Option) error {
+	item, err := d.keyspace(r).Get(ctx, r.key, opts...)
 	if err != nil {
 		return err
 	}

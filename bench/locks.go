@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -13,40 +12,14 @@ import (
 
 // lockService is a cp cluster whose clients take and release a lock in place of each put. They use the
 // library redsync, and the Redis protocol of all nodes.
-type lockService struct {
-	*dialkv
-	addrs []string
-}
+type lockService struct{ *redisNodes }
 
 func startLockService(ctx context.Context, p programs, dir string) (system, error) {
-	started, err := cluster{mode: "cp"}.start(ctx, p, dir)
+	nodes, err := startRedisNodes(ctx, p, dir, "cp")
 	if err != nil {
 		return nil, err
 	}
-	s := &lockService{dialkv: started.(*dialkv)}
-	if err := s.serveRedis(ctx); err != nil {
-		return nil, errors.Join(err, s.stop())
-	}
-	return s, nil
-}
-
-// serveRedis restarts each node with an address for the Redis protocol.
-func (s *lockService) serveRedis(ctx context.Context) (err error) {
-	if s.addrs, err = freeAddresses(len(s.servers)); err != nil {
-		return err
-	}
-	for i, addr := range s.addrs {
-		node := fmt.Sprint("n", i+1)
-		if _, err := s.run(ctx, "node", "kill", node); err != nil {
-			return err
-		}
-		restart := s.command(ctx, "node", "restart", node)
-		restart.Env = append(restart.Env, "KV_REDIS="+addr)
-		if out, err := restart.CombinedOutput(); err != nil {
-			return fmt.Errorf("restart %s: %w: %s", node, err, out)
-		}
-	}
-	return s.findNodes(ctx)
+	return &lockService{nodes}, nil
 }
 
 func (s *lockService) connect(ctx context.Context, clients int) (connection, error) {

@@ -6,7 +6,8 @@
 //	go run .                      # five operations with 64 clients, about 6 minutes
 //	go run . -ops put -clients 1  # one row
 //	go run . -full -markdown      # the first table of docs/speed.md
-//	go run . -regions -markdown   # three regions, 80 ms apart, about 6 minutes
+//	go run . -regions -markdown   # three regions, 80 ms apart, about 8 minutes
+//	go run . -long-link           # ap replication against bare TCP, about 3 minutes
 //	go run . -overload plot.svg   # up to ten times the capacity, about 5 minutes
 //	go run . -storage -markdown   # large values, the last release, and bytes on disk
 //	go run . -scale -markdown     # a million keys, many groups and queues
@@ -17,6 +18,7 @@
 //	go run . -ops large           # 10 million keys: puts, memory, and a restart
 //	go run . -ops tls-put,tls-strong,tls-stale  # the cost of TLS and of users
 //	go run . -ops groups-put,groups-ap-put,groups-strong  # the cost of many groups
+//	go run . -ops mode-put,redis-get  # ap beside cp, and Redis pipelines beside the Go client
 //
 // Machines differ and are noisy. The ratios say more than the figures, and so does the
 // processor time per operation.
@@ -72,7 +74,11 @@ func exit(err error) {
 }
 
 func run(ctx context.Context, o options) (err error) {
-	if o.rows = withoutMissingPeers(o.rows); len(o.rows)+len(o.regions) == 0 && o.overload == "" {
+	if dir := os.Getenv(inNamespace); dir != "" && o.longLink {
+		return runLongLink(ctx, o, dir)
+	}
+	o.rows = withoutMissingPeers(o.rows)
+	if len(o.rows)+len(o.regions) == 0 && o.overload == "" && !o.longLink {
 		return errors.New("nothing is left to compare with")
 	}
 	dir, err := os.MkdirTemp(o.dir, "dialkv-bench-")
@@ -84,6 +90,9 @@ func run(ctx context.Context, o options) (err error) {
 	p, err := build(ctx, cmp.Or(o.profile, dir), slices.ContainsFunc(o.rows, against(release)))
 	if err != nil {
 		return err
+	}
+	if o.longLink {
+		return runIsolated(ctx, filepath.Dir(p.current))
 	}
 	if o.overload != "" {
 		return runOverload(ctx, o, p, filepath.Join(dir, "overload"))

@@ -48,6 +48,9 @@ var operations = withRelease(map[string]operation{
 	"reshard":    {"put while 1 group becomes 8", "", cp, product{}, put, resharding},
 	"ap-reshard": {"ap put while 1 group becomes 8", "", ap, product{}, put, resharding},
 
+	"mode-put":  {"ap put, w=local", "cp put", ap, cp, put, timed},
+	"redis-get": {"ap GET in pipelines of 16", "ap get of the Go client", product{"dialkv", startPipelineService}, ap, defaultGet, timed},
+
 	"locks": {"lock and unlock with redsync", "put", product{"dialkv", startLockService}, cp, put, timed},
 
 	"watch":         {"events for 1 000 watches of a prefix", "watch", cp, etcdCluster, put, watchingAll},

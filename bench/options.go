@@ -19,6 +19,7 @@ type options struct {
 	rows     []row       // without results
 	regions  []regionRow // in place of rows
 	overload string      // the file of the plot about overload, in place of rows
+	longLink bool        // in place of rows
 	time     time.Duration
 	rounds   int
 	wait     time.Duration
@@ -122,8 +123,9 @@ func parse(args []string) (o options, err error) {
 	growthTable := f.Bool("growth", false, "run the rows about new nodes, backups and imports, about 12 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s -wait 20s")
 	callsTable := f.Bool("calls", false, "run the rows about watches, locks, scans and other calls, about 8 minutes, in place of -clients and -value; -ops selects among them; the defaults are then -rounds 3 -time 1.5s")
 	scaleTable := f.Bool("scale", false, "run the rows about a million keys, many groups and queues, about 25 minutes, in place of -ops, -clients, -value and -keys; the defaults are then -rounds 3 -time 3s")
-	regionsTable := f.Bool("regions", false, "run the rows about three regions, about 6 minutes; -ops selects among "+strings.Join(regionRowNames(), ",")+"; a round is one stop and seven elections; the defaults are then -rounds 3 -time 8s")
+	regionsTable := f.Bool("regions", false, "run the rows about three regions, about 8 minutes; -ops selects among "+strings.Join(regionRowNames(), ",")+"; put takes 3000 samples; a round is one stop and seven elections; the defaults are then -rounds 3 -time 8s")
 	f.StringVar(&o.overload, "overload", "", "offer dialkv and etcd up to ten times their capacity, about 5 minutes, and write the plot to this SVG `file`")
+	f.BoolVar(&o.longLink, "long-link", false, "compare ap replication with bare TCP at a round trip of "+longRoundTrip.String()+", about 3 minutes; it needs ip, user namespaces and /dev/net/tun")
 	f.DurationVar(&o.time, "time", 5*time.Second, "how long each run counts, after a warm-up of "+warmUp.String())
 	f.IntVar(&o.rounds, "rounds", 5, "runs of each system and row; the medians are printed")
 	f.DurationVar(&o.wait, "wait", time.Minute, "how long space and ap-space wait after their single run, before they count the bytes, and grow after balancing; how long warm-stale reads before it counts")
@@ -149,6 +151,8 @@ func parse(args []string) (o options, err error) {
 		err = fmt.Errorf("-keys %d: a number between 1 and 100000000", *keys)
 	case o.overload != "":
 		err = allowOnly(given, "overload", "time", "markdown", "dir")
+	case o.longLink:
+		err = allowOnly(given, "long-link", "rounds", "time", "markdown", "dir")
 	case *regionsTable:
 		err = cmp.Or(allowOnly(given, "regions", "ops", "rounds", "time", "markdown", "dir"), o.chooseRegions(given, *ops))
 	case *fullTable && (chosen || given["keys"] || *storageTable):

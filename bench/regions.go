@@ -139,13 +139,16 @@ func (c regionCluster) measure(ctx context.Context, o options, p programs, dir s
 	}
 	return c.with(ctx, p, dir, 0, func(s regional) error {
 		for _, r := range rows {
-			run, began := &regionRun{system: s, time: o.time, rounds: o.rounds}, time.Now()
+			run, began := &regionRun{system: s, dir: dir, time: o.time, rounds: o.rounds}, time.Now()
 			if err := cmp.Or(r.measure(run, ctx), ctx.Err()); err != nil {
 				return fmt.Errorf("%s, %s: %w", c.name, r.title, err)
 			}
 			line := append([]string{r.title + run.remark, c.name, r.limit}, run.cells()...)
 			results[r.name] = append(results[r.name], line)
 			fmt.Fprintf(os.Stderr, "%v: %s\n", time.Since(began).Round(time.Second), strings.Join(line, " | "))
+			if run.causes != "" {
+				fmt.Fprintln(os.Stderr, " ", run.causes)
+			}
 			if len(run.failures) > 0 {
 				fmt.Fprintln(os.Stderr, "  first failure:", run.failures[0])
 			}

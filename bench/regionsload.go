@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -18,15 +19,19 @@ const (
 	regionRate    = 40              // calls a second of one client
 	regionTimeout = 2 * time.Second // of a call; the default of dialkv's client
 	regionWarmUp  = 2 * time.Second
+	// putSamples is so large that a single stall of the disk does not decide the p99.
+	putSamples = 3000
 )
 
 // regionRun measures one row about regions on one system.
 type regionRun struct {
 	samples
 	system regional
+	dir    string        // of the servers' data
 	time   time.Duration // of a load
 	rounds int
 	remark string // follows the title
+	causes string // of the slow calls, if they were recorded
 }
 
 // arrivals starts calls at random times for the duration, whether or not earlier ones have returned, and waits for them.
@@ -78,7 +83,30 @@ func (r *regionRun) steady(ctx context.Context, away int, call func(connection, 
 	})
 }
 
-func (r *regionRun) putAtLeader(ctx context.Context) error   { return r.steady(ctx, 0, connection.put) }
+// putAtLeader makes putSamples puts, and records what the slow ones have waited for.
+func (r *regionRun) putAtLeader(ctx context.Context) error {
+	return r.withClient(ctx, 0, func(conn connection, _ int) error {
+		load, enough := context.WithCancel(ctx)
+		defer enough()
+		calls := make([]span, putSamples)
+		var started atomic.Int64
+		stop := recordStalls(ctx, r.dir)
+		arrivals(load, 2*putSamples*time.Second/regionRate, func(ctx context.Context) {
+			n := started.Add(1)
+			if n > putSamples {
+				enough()
+				return
+			}
+			began := time.Now()
+			r.record(roundTrip, func() error { return conn.put(ctx, regionRequest) })
+			calls[n-1] = span{began, time.Now()}
+		})
+		machine, err := stop()
+		r.causes = machine.explain(calls, roundTrip)
+		return err
+	})
+}
+
 func (r *regionRun) getAtLeader(ctx context.Context) error   { return r.steady(ctx, 0, connection.get) }
 func (r *regionRun) getAtFollower(ctx context.Context) error { return r.steady(ctx, 1, connection.get) }
 
