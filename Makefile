@@ -54,9 +54,9 @@ lint: ## golangci-lint
 	$(LINT) run ./...
 	cd tests && $(GO) tool -modfile=../tools/go.mod golangci-lint run ./...
 
-generate: ## the code that is generated from proto/, web/dist, and pages of docs
+generate: ## the code that is generated from proto/, web/dist, the switches of planted bugs, and pages of docs
 	$(BUF) generate
-	$(GO) generate ./web ./cmd/kvctl ./internal/server/nodeflags
+	$(GO) generate ./internal/testing/mutant ./web ./cmd/kvctl ./internal/server/nodeflags ./internal/teaching/codetour
 
 # The generated code may differ from HEAD, when proto/ does; it may not differ from
 # what proto/ says now.

@@ -45,6 +45,10 @@ func TestLinksOfTheSiteLeadSomewhere(t *testing.T) {
 	if err != nil || checked < 50 {
 		t.Errorf("%d links were checked, %v", checked, err)
 	}
+	const source = "source/store/cp/read.go.html"
+	if !strings.Contains(read(t, site, "manual/code-tour-1-cp.html"), `href="../`+source+`"`) || !strings.Contains(read(t, site, source), "package cp") {
+		t.Error("the code tour does not lead to its source")
+	}
 }
 
 func read(t *testing.T, site fs.FS, name string) string {

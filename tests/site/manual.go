@@ -21,7 +21,11 @@ type manualPage struct{ Title, Href string }
 
 // manual writes a page for each Markdown file of docs, and copies the files that these show or link.
 // It returns the pages.
-func (b *builder) manual(docs fs.FS, all []Lesson) ([]manualPage, error) {
+func (b *builder) manual(all []Lesson) ([]manualPage, error) {
+	docs, err := fs.Sub(b.repo, "docs")
+	if err != nil {
+		return nil, fmt.Errorf("site: %w", err)
+	}
 	names, err := fs.Glob(docs, "*.md")
 	if err != nil {
 		return nil, fmt.Errorf("site: %w", err)
@@ -49,11 +53,7 @@ func (b *builder) manualPage(docs fs.FS, name string, all []Lesson) (manualPage,
 	root := md.Parser().Parse(text.NewReader(source))
 	files := relink(root, docs, all)
 	for _, file := range files {
-		data, err := fs.ReadFile(docs, file)
-		if err == nil {
-			err = b.write("manual/"+file, data)
-		}
-		if err != nil {
+		if err := b.linkedFile(file); err != nil {
 			return manualPage{}, err
 		}
 	}
@@ -65,6 +65,29 @@ func (b *builder) manualPage(docs fs.FS, name string, all []Lesson) (manualPage,
 	href := "manual/" + strings.TrimSuffix(name, ".md") + ".html"
 	body := template.HTML(wide.Replace(out.String()))
 	return manualPage{title, href}, b.page(href, page{Title: title, Home: "../index.html", Body: body})
+}
+
+// linkedFile adds a file that the manual shows or links. Its name is relative to docs. Go source gets a page.
+func (b *builder) linkedFile(name string) error {
+	data, err := fs.ReadFile(b.repo, path.Join("docs", name))
+	if err != nil {
+		return fmt.Errorf("site: %w", err)
+	}
+	href, isSource := sourcePage(name)
+	if !isSource {
+		return b.write("manual/"+name, data)
+	}
+	title := path.Join("docs", name)
+	body := "<h1>" + template.HTMLEscapeString(title) + "</h1>\n<pre><code>" + template.HTMLEscapeString(string(data)) + "</code></pre>\n"
+	at := path.Join("manual", href)
+	home := strings.Repeat("../", strings.Count(at, "/")) + "index.html"
+	return b.page(at, page{Title: title, Home: home, Body: template.HTML(body)})
+}
+
+// sourcePage returns the link from the manual to the page of a Go file. ok is false for other files.
+func sourcePage(name string) (href string, ok bool) {
+	file, outside := strings.CutPrefix(name, "../")
+	return "../source/" + file + ".html", outside && path.Ext(file) == ".go"
 }
 
 // wide lets tables that are wider than the window scroll, also with the keyboard.
@@ -92,8 +115,8 @@ func relink(root ast.Node, docs fs.FS, all []Lesson) (files []string) {
 			if n.Destination = []byte(to); !ok {
 				dead = append(dead, n)
 			}
-			if file {
-				files = append(files, to)
+			if file != "" {
+				files = append(files, file)
 			}
 		}
 		return ast.WalkContinue, nil
@@ -107,11 +130,11 @@ func relink(root ast.Node, docs fs.FS, all []Lesson) (files []string) {
 	return files
 }
 
-// target returns where a link of the manual leads on the site. file is true if that is a file of docs
-// which has to be copied. ok is false if the site has no such page.
-func target(link string, docs fs.FS, all []Lesson) (to string, file, ok bool) {
+// target returns where a link of the manual leads on the site, and the file that has to be added for it, or "".
+// ok is false if the site has no such page.
+func target(link string, docs fs.FS, all []Lesson) (to, file string, ok bool) {
 	if strings.Contains(link, "://") || strings.HasPrefix(link, "#") {
-		return link, false, true
+		return link, "", true
 	}
 	name, anchor, anchored := strings.Cut(link, "#")
 	if anchored {
@@ -120,16 +143,19 @@ func target(link string, docs fs.FS, all []Lesson) (to string, file, ok bool) {
 	if lesson, ok := strings.CutPrefix(name, "lessons/"); ok {
 		lesson = strings.TrimSuffix(lesson, ".md")
 		recorded := slices.ContainsFunc(all, func(l Lesson) bool { return l.Name == lesson })
-		return "../lessons/" + lesson + ".html", false, recorded
+		return "../lessons/" + lesson + ".html", "", recorded
+	}
+	if href, ok := sourcePage(name); ok {
+		return href, name, true
 	}
 	if path.Dir(name) != "." || name == "README.md" {
-		return "", false, false
+		return "", "", false
 	}
 	if _, err := fs.Stat(docs, name); err != nil {
-		return "", false, false
+		return "", "", false
 	}
 	if page, ok := strings.CutSuffix(name, ".md"); ok {
-		return page + ".html" + anchor, false, true
+		return page + ".html" + anchor, "", true
 	}
-	return name, true, true
+	return name, name, true
 }

@@ -67,24 +67,25 @@ var siteStyle string
 // builder writes the files of a site.
 type builder struct {
 	dir   string
+	repo  fs.FS
 	style template.CSS
 }
 
-// Build writes the site into dir: index.html, the lessons, the manual, whose Markdown files are in docs,
+// Build writes the site into dir: index.html, the lessons, the manual, whose Markdown files are in docs of repo,
 // and the page that runs the program. It replaces files that exist.
-func Build(dir string, all []Lesson, docs fs.FS, program Program) error {
+func Build(dir string, all []Lesson, repo fs.FS, program Program) error {
 	style, err := fs.ReadFile(web.Files(), "page.css")
 	if err != nil {
 		return fmt.Errorf("site: %w", err)
 	}
 	colours := rootRule.Find(style) // the other rules are for elements with IDs, which headings may have, too
-	b := builder{dir: dir, style: template.CSS(string(colours) + siteStyle)}
+	b := builder{dir: dir, repo: repo, style: template.CSS(string(colours) + siteStyle)}
 	for i, l := range all {
 		if err := b.lesson(l, all[i+1:]); err != nil {
 			return err
 		}
 	}
-	manual, err := b.manual(docs, all)
+	manual, err := b.manual(all)
 	if err != nil {
 		return err
 	}
@@ -97,7 +98,11 @@ func Build(dir string, all []Lesson, docs fs.FS, program Program) error {
 // lesson writes the page of a lesson, with a link to the first of those that follow.
 func (b *builder) lesson(l Lesson, following []Lesson) error {
 	r := *l.Recording
-	r.Links = []lessons.Link{{Text: "All lessons", Href: "../index.html"}, {Text: "Try it yourself", Href: "../try.html"}}
+	r.Links = []lessons.Link{
+		{Text: "All lessons", Href: "../index.html"},
+		{Text: "Try it yourself", Href: "../try.html"},
+		{Text: "Tour of the code", Href: "../manual/code-tour.html"},
+	}
 	if len(following) > 0 {
 		r.Next = &lessons.Link{Text: following[0].Experiment.Title, Href: following[0].Name + ".html"}
 	}

@@ -136,7 +136,7 @@ func build(t *testing.T, dir string, names []string, program Program, own ...Les
 		}
 		all = append(all, record(t, name, e))
 	}
-	if err := Build(dir, all, os.DirFS(filepath.Join(root, "docs")), program); err != nil {
+	if err := Build(dir, all, os.DirFS(root), program); err != nil {
 		t.Fatal(err)
 	}
 	return all

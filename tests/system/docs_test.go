@@ -66,7 +66,7 @@ var failures = []struct {
 	{regexp.MustCompile(`(?m)^\S+ is absent$`), 3},
 	{regexp.MustCompile(`(?m)^error: Unavailable:`), 4},
 	{regexp.MustCompile(`(?m)^error: Conflict:`), 5},
-	{regexp.MustCompile(`(?m)^✗ `), 7},
+	{regexp.MustCompile(`(?m)^(✗|not checked:) `), 7},
 }
 
 // shownStatus returns the exit status that a reader expects from the output that a page shows.

@@ -104,9 +104,21 @@ func (r release) build(ctx context.Context, dir, target string) ([]string, error
 
 // texts are the files and directories of the repository that every archive has, including all that their links lead to.
 var texts = []string{
+	// The source to which the code tour links.
+	"client/internal/call/call.go", "client/internal/call/kind.go", "client/internal/health/rank.go", "client/internal/route/order.go",
+	"internal/protocol/token/token.go", "internal/server/rpc/kv.go", "jepsen-lite/check/internal/linear/linearizable.go",
+	"jepsen-lite/check/internal/linear/model.go", "jepsen-lite/check/internal/linear/porcupine.go",
+	"jepsen-lite/check/internal/record/act.go", "jepsen-lite/history/recorder.go", "jepsen-lite/nemesis/links.go", "membership/config.go",
+	"membership/rejoin.go", "membership/view.go", "store/ap/internal/causal/causal.go", "store/ap/internal/causal/siblings.go",
+	"store/ap/internal/replication/source.go", "store/ap/internal/state/applier.go", "store/ap/internal/state/planted.go",
+	"store/ap/internal/state/state.go", "store/ap/internal/state/write.go", "store/ap/read.go", "store/ap/session.go",
+	"store/ap/write.go", "store/cp/internal/kvstate/apply.go", "store/cp/internal/raftgroup/doc.go", "store/cp/internal/raftgroup/fsm.go",
+	"store/cp/internal/raftgroup/group.go", "store/cp/internal/raftgroup/readindex.go", "store/cp/propose.go", "store/cp/read.go",
+	"store/cp/write.go", "store/errors.go",
+
 	"LICENSE", "NOTICE", "README.md", "CHANGELOG.md", "SECURITY.md", "CONTRIBUTING.md", "docs", "deploy", "proto", "examples", "internal/teaching/challenge/builtin",
 	"ARCHITECTURE.md", "bench/DESIGN.md", "client/DESIGN.md", "internal/link/DESIGN.md", "internal/server/node/DESIGN.md",
-	"jepsen-lite/DESIGN.md", "store/ap/DESIGN.md", "store/cp/DESIGN.md", "web/DESIGN.md",
+	"jepsen-lite/DESIGN.md", "store/ap/DESIGN.md", "store/cp/DESIGN.md", "tools/compat/README.md", "web/DESIGN.md",
 }
 
 // common returns the files that every archive has: texts, manual pages and completions. The latter

@@ -81,8 +81,8 @@ func lessonHead(t *testing.T, name string, data []byte) string {
 	return head
 }
 
-// lessonEnd returns the last part of a lesson's page: the sentence to remember, the sources, and a
-// link to the next lesson.
+// lessonEnd returns the last part of a lesson's page: the sentence to remember, the sources, and
+// links to the code tour and the next lesson.
 func lessonEnd(t *testing.T, name string) string {
 	e := builtIn(t, name)
 	if e.Remember == "" {
@@ -92,10 +92,30 @@ func lessonEnd(t *testing.T, name string) string {
 	for _, s := range e.Sources {
 		end += fmt.Sprintf("\nSource: [%s](%s)\n", s.Title, s.URL)
 	}
+	end += "\nIn the code: " + chapterOf(t, name) + "\n"
 	if next := lab.Next(name); next != "" {
 		end += fmt.Sprintf("\nNext: [%s](%s.md)\n", builtIn(t, next).Title, next)
 	}
 	return end
+}
+
+// chapterOf returns a link to the first chapter of the code tour that links to a lesson, or else to the whole tour.
+func chapterOf(t *testing.T, lesson string) string {
+	chapters, err := filepath.Glob(filepath.Join(docs, "code-tour-*.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, chapter := range chapters {
+		text, err := os.ReadFile(chapter)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(string(text), "(lessons/"+lesson+".md)") {
+			title, _, _ := strings.Cut(strings.TrimPrefix(string(text), "# "), "\n")
+			return fmt.Sprintf("[%s](../%s)", title, filepath.Base(chapter))
+		}
+	}
+	return "[A tour of the code](../code-tour.md)"
 }
 
 // levelsIn returns the levels that a lesson names, and the default levels of its keyspaces.
