@@ -131,7 +131,7 @@ var cpMetrics = []telemetry.Row[cpGroup]{
 		func(g cpGroup) uint64 { return g.Commands }, perGroup...),
 	telemetry.Gauge("kv_node_raft_queue_bytes", "Commands waiting to be proposed.",
 		func(g cpGroup) int64 { return g.Queued }, perGroup...),
-	telemetry.Gauge("kv_node_write_sessions", "Write sessions of clients; at 65,536 the longest idle ones expire.",
+	telemetry.Gauge("kv_node_write_sessions", "Write sessions of clients; at the limit, the longest idle ones expire.",
 		func(g cpGroup) uint64 { return g.Sessions }, perGroup...),
 	telemetry.Gauge("kv_node_raft_commit_stalled_seconds", "Time without progress of the leader's uncommitted entries.",
 		func(g cpGroup) float64 { return g.stalls.Commit.Seconds() }, perGroup...),
