@@ -334,7 +334,7 @@ func TestWatchesHaveOwnStreamsAtANodeThatRelaysNoFeeds(t *testing.T) {
 func (c *relayCluster) throughEarlierRelease(asked *atomic.Int64) *client.Keyspace {
 	node, err := c.Node(c.outsider)
 	must(c.t, err)
-	server, listener := rpc.NewServer(rpc.Config{Node: node, Admin: kvpb.UnimplementedAdminServer{}}), bufconn.Listen(1<<20)
+	server, listener := rpc.NewServer(rpc.Config{Node: node.(rpc.Node), Admin: kvpb.UnimplementedAdminServer{}}), bufconn.Listen(1<<20)
 	kvpb.RegisterFrontServer(server, withoutFeeds{gateway.New(join(c.t, c.Memory, ""), nil, nil), asked})
 	served := make(chan error)
 	go func() { served <- server.Serve(listener) }()

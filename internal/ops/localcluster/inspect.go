@@ -1,15 +1,28 @@
 package localcluster
 
 import (
+	"net/http"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
+
+// Node is a *node.Node that runs in this process. It is an interface to shorten builds: Go would compile the
+// server's generic types again in every package that can reach them through a field or a method of Memory.
+type Node interface {
+	Ready() <-chan struct{}
+	Metrics() http.Handler
+	Topology() shard.Topology
+	DefaultKeyspace() string
+	CatalogMembers() []string
+	Replicas() []*kvpb.ReplicaStatus
+	Peek(keyspace, key string) ([]store.Item, error)
+	Inspect(keyspace, key string) (*kvpb.InspectResponse, error)
+}
 
 // The methods of this file look at the nodes directly. They send no message and do not wait.
 
@@ -27,7 +40,7 @@ func (m *Memory) Replicas(name string) (list []*kvpb.ReplicaStatus, up bool) {
 }
 
 // Node returns a node that was started and not stopped.
-func (m *Memory) Node(name string) (*node.Node, error) {
+func (m *Memory) Node(name string) (Node, error) {
 	r, err := m.get(name)
 	if err != nil {
 		return nil, err

@@ -95,7 +95,7 @@ type Memory struct {
 
 // running is a node that runs in this process.
 type running struct {
-	node     *node.Node
+	node     Node
 	endpoint *link.Endpoint
 	disk     *vfs.MemFS
 	stop     context.CancelFunc

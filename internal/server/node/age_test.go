@@ -139,7 +139,7 @@ func (c *agingCluster) ageTo(age int) {
 func (c *agingCluster) sum(count func(*engine.Engine) uint64) (sum uint64) {
 	n, err := c.Node("n1")
 	must(c.t, err)
-	for _, e := range n.Engines() {
+	for _, e := range n.(*node.Node).Engines() {
 		sum += count(e)
 	}
 	return sum

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -273,7 +274,7 @@ func TestLargeClusterIssuesAMarkOnlyWhenItIsStable(t *testing.T) {
 			for _, name := range w.Nodes() {
 				n, err := w.Node(name)
 				must(t, err)
-				if !n.Sessions().Shorten(author.seen.All(), true).Mark.Empty() {
+				if !n.(*node.Node).Sessions().Shorten(author.seen.All(), true).Mark.Empty() {
 					nodes = append(nodes, name)
 				}
 			}
@@ -285,7 +286,7 @@ func TestLargeClusterIssuesAMarkOnlyWhenItIsStable(t *testing.T) {
 		near, err := w.Node(w.near)
 		must(t, err)
 		began := time.Now()
-		must(t, second(near.Sessions().Fit(w.context(), group, author.seen.All(), 1)))
+		must(t, second(near.(*node.Node).Sessions().Fit(w.context(), group, author.seen.All(), 1)))
 		if took := time.Since(began); took < lag || took > 5*lag {
 			t.Errorf("the spill took %v, with a node that lags by %v", took, lag)
 		}
