@@ -236,3 +236,41 @@ func TestFullQueueRejectsTheConnectionWithManyWaiters(t *testing.T) {
 		neighbor.Close()
 	})
 }
+
+func TestResultsDoNotPileUpWhileTheyAskForMemory(t *testing.T) {
+	run(t, func(n *node) {
+		n.Open(nil).Add(4 * mib)
+		locked, waiting := make(chan struct{}), 0
+		for range 100 {
+			go n.Open(nil).Claim(mib, func() bool {
+				waiting++
+				<-locked
+				return false
+			})
+			synctest.Wait()
+		}
+		if waiting != 16 {
+			n.t.Errorf("%d results of 1 MiB wait, and the overdraft has room for 16", waiting)
+		}
+		if f := startFetch(n.t.Context(), n.Open(nil), mib); !f.ok || f.reads != 2 {
+			n.t.Errorf("a large read must drop its first result, and is %+v", f)
+		}
+		if f := startFetch(n.t.Context(), n.Open(nil), budget.Small); !f.ok || f.reads != 1 {
+			n.t.Errorf("a small read must keep its result, and is %+v", f)
+		}
+		close(locked)
+		synctest.Wait()
+		if f := startFetch(n.t.Context(), n.Open(nil), mib); !f.ok || f.reads != 1 {
+			n.t.Errorf("afterwards, a large read is %+v", f)
+		}
+	})
+}
+
+func TestLoneResultAsksAFullBudgetForMemory(t *testing.T) {
+	run(t, func(n *node) {
+		n.Open(func() bool { return false }).Add(22 * mib)
+		if !n.Open(nil).Claim(mib, func() bool { return true }) {
+			n.t.Error("the result was rejected without asking")
+		}
+	})
+}
