@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
@@ -206,8 +207,7 @@ func TestCopiesArePaced(t *testing.T) {
 	for _, mode := range []string{"cp", "ap"} {
 		t.Run(mode, func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
-				// A copy rests in proportion to its time, so the link must be slow.
-				cfg := localcluster.MemoryConfig{Nodes: 1, Timing: calm, Latency: 10 * time.Millisecond, Storage: node.Storage{MemTable: 16 << 20}}
+				cfg := localcluster.MemoryConfig{Nodes: 1, Timing: calm, Latency: time.Millisecond, Storage: node.Storage{MemTable: 16 << 20}}
 				c, err := localcluster.NewMemory(t.Context(), cfg)
 				if err != nil {
 					t.Fatal(err)
@@ -226,6 +226,10 @@ func TestCopiesArePaced(t *testing.T) {
 				}
 				add(t, c, "n2")
 				pause(t, c, true)
+				// A copy rests in proportion to its time, so the link must be slow.
+				if err := c.SetFaults(t.Context(), []link.Rule{{From: link.Any, To: link.Any, Bandwidth: 20 << 20}}); err != nil {
+					t.Fatal(err)
+				}
 				time.Sleep(6 * time.Second)
 				pause(t, c, false)
 				began := time.Now()
