@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	// The go command does not see what the tests below compile. With this import it repeats them after a
 	// change to the store, and has downloaded the libraries before.
@@ -87,8 +88,11 @@ func TestOnlySolutionsPass(t *testing.T) {
 	binary := buildVariants(t, variants)
 	run := func(t *testing.T, v variant, test string) (string, error) {
 		pattern := fmt.Sprintf("^Test$/^%s$/^%s$", v, test)
-		out, err := exec.CommandContext(t.Context(), binary, "-test.v", "-test.timeout=5m", "-test.run", pattern).
-			CombinedOutput()
+		cmd := exec.CommandContext(t.Context(), binary, "-test.v", "-test.run", pattern)
+		if deadline, ok := t.Deadline(); ok { // a program that hangs must print its stacks before this test times out
+			cmd.Args = append(cmd.Args, fmt.Sprint("-test.timeout=", time.Until(deadline)/10*9))
+		}
+		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
 	for _, v := range variants {
