@@ -92,6 +92,7 @@ func TestReadIsRepeatedWhileTheReplicaIsBusy(t *testing.T) {
 		brief := startFetch(n.t.Context(), n.Open(nil), budget.Busy, budget.Busy, mib/2)
 		lasting := startFetch(n.t.Context(), n.Open(nil), budget.Busy)
 		<-time.After(3 * time.Second)
+		synctest.Wait()
 		if !brief.ok || lasting.ok || !lasting.done {
 			n.t.Errorf("the reads are %+v and %+v", brief, lasting)
 		}
@@ -127,6 +128,7 @@ func TestValueMayChangeWhileItsReadWaits(t *testing.T) {
 				holder.Close()
 			}
 			<-time.After(time.Second)
+			synctest.Wait()
 			if !f.ok || f.taken != size {
 				n.t.Errorf("the read of %d bytes is %+v", size, f)
 			}
@@ -191,6 +193,7 @@ func TestWaitEndsWithItsDeadline(t *testing.T) {
 						holder.Moved(mib)
 					}
 				}
+				synctest.Wait()
 				if took := f.when.Sub(f.began).Truncate(time.Second); f.ok || took != c.want {
 					n.t.Errorf("the read ended after %v, want %v: %+v", took, c.want, f)
 				}
