@@ -57,7 +57,7 @@ func (n *Node) Standing(need *Need, at time.Time) Standing {
 	return rank(&n.record, need, at)
 }
 
-// Ready returns only that part of the Standing, which usually does not depend on the age of the evidence.
+// Ready returns the field Ready of the node's Standing. It is cheaper, because it usually need not rank the node.
 func (n *Node) Ready(need *Need, at time.Time) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -105,7 +105,7 @@ const SkipOwnTermWait = false
 // M32 is a planted bug: ap: reads wait for the session's token, but writes do not.
 const M32 = false
 
-// M33 is a planted bug: ap: a bounded read compares what its members' current actors wrote, not what they hold.
+// M33 is a planted bug: ap: a bounded read checks only the writes of each member's current actor, and ignores its other writes.
 const M33 = false
 
 // M34 is a planted bug: cp: a request of an evicted session is executed.
@@ -198,7 +198,7 @@ const IgnoreLostDatabase = false
 // TrustRefusedStart is a planted bug: link: an old copy of a directory is accepted at its second start.
 const TrustRefusedStart = false
 
-// AdmitPredecessor is a planted bug: link: a process that wakes up replaces the one that has succeeded it.
+// AdmitPredecessor is a planted bug: link: a node's old process resumes, and replaces its newer process.
 const AdmitPredecessor = false
 
 // AdmitUnbornIDs is a planted bug: cp: a user may name a lease or a session before another user gets its ID.

@@ -107,7 +107,7 @@ var SkipOwnTermWait = name == "M31"
 // M32 is a planted bug: ap: reads wait for the session's token, but writes do not.
 var M32 = name == "M32"
 
-// M33 is a planted bug: ap: a bounded read compares what its members' current actors wrote, not what they hold.
+// M33 is a planted bug: ap: a bounded read checks only the writes of each member's current actor, and ignores its other writes.
 var M33 = name == "M33"
 
 // M34 is a planted bug: cp: a request of an evicted session is executed.
@@ -200,7 +200,7 @@ var IgnoreLostDatabase = name == "IgnoreLostDatabase"
 // TrustRefusedStart is a planted bug: link: an old copy of a directory is accepted at its second start.
 var TrustRefusedStart = name == "TrustRefusedStart"
 
-// AdmitPredecessor is a planted bug: link: a process that wakes up replaces the one that has succeeded it.
+// AdmitPredecessor is a planted bug: link: a node's old process resumes, and replaces its newer process.
 var AdmitPredecessor = name == "AdmitPredecessor"
 
 // AdmitUnbornIDs is a planted bug: cp: a user may name a lease or a session before another user gets its ID.

@@ -147,7 +147,7 @@ func (l *leader) oneIn(n int) bool { return l.rng.IntN(n) == 0 }
 
 func pick[T any](l *leader, choices ...T) T { return choices[l.rng.IntN(len(choices))] }
 
-// recent returns one of the last IDs or, rarely, one that was never handed out.
+// recent picks one of the last three IDs. Sometimes it returns an ID that does not exist, to provoke an error.
 func (l *leader) recent(ids []uint64) uint64 {
 	if len(ids) == 0 || l.oneIn(20) {
 		return math.MaxUint32
