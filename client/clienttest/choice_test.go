@@ -71,6 +71,7 @@ func withWebApp(t *testing.T, ks Keyspace, roundTrip time.Duration, test func(*w
 				delays = append(delays, link.Rule{From: link.Client, To: node, Delay: roundTrip / 2}, link.Rule{From: node, To: link.Client, Delay: roundTrip / 2})
 			}
 		}
+		time.Sleep(2 * time.Second) // until the replicas of a new ap group report their majority
 		links := new(link.Rules)
 		a.must(links.Set(delays))
 		cfg, err := a.nodes.OutsideUnder(links)
@@ -376,7 +377,7 @@ func TestCallsStayAtAHealthyNearestNode(t *testing.T) {
 			t.Run(fmt.Sprint(name, "/", roundTrip), func(t *testing.T) {
 				withWebApp(t, c.keyspace, roundTrip, func(a *webApp) {
 					visit := a.visit(a.newUser, 1, c.level)
-					a.wantLocal(slices.Concat(a.serve(2, 2*time.Second, 15*time.Second, visit), a.serve(30, 0, 3*time.Second, visit)), 0)
+					a.wantLocal(slices.Concat(a.serve(30, 0, 3*time.Second, visit), a.serve(2, 0, 15*time.Second, visit)), 0)
 				})
 			})
 		}

@@ -5,6 +5,7 @@
 package estimate
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -25,12 +26,16 @@ const (
 
 	// callsPerTest limits the tests of a farther node, which are wasted if all nodes are equally slow. It doubles twice.
 	callsPerTest = 100
+
+	// unmeasured stands for the round trip to a farther node until the client has measured it. If that counted as zero,
+	// a new client would test every remote node for calls that only wait for their majority.
+	unmeasured = 300 * time.Millisecond
 )
 
 // Candidate is what Choose knows about a node.
 type Candidate struct {
 	Took      time.Duration // the estimate; zero if there is none
-	RoundTrip time.Duration // from the client
+	RoundTrip time.Duration // from the client; zero if it has not been measured
 	Failing   bool          // it has failed such a call, and has served none since
 	// Improved is set if it has passed one test after failing others. That may be chance, so a second test decides.
 	Improved bool
@@ -74,7 +79,7 @@ func Choose(candidates []Candidate) (best, test int) {
 func (c Candidate) mayBeat(best Candidate) bool {
 	untried := c.Took == 0 && c.Tests == 0
 	due := c.Passed >= callsPerTest<<min(max(c.Tests-1, 0), 2) && c.Losses == 0
-	return best.Took > c.RoundTrip+Slack && (untried || due || c.Improved || best.Failing)
+	return best.Took > cmp.Or(c.RoundTrip, unmeasured)+Slack && (untried || due || c.Improved || best.Failing)
 }
 
 // rested reports whether the pause before the next test is over. After a test that the node has not passed, other kinds of

@@ -41,6 +41,8 @@ func TestChoose(t *testing.T) {
 
 		{"an unknown node gets one call, and not all", []Candidate{slow, unknown}, 0, 1},
 		{"unless it is too far to be faster", []Candidate{rested(130*ms, 0), unknown}, 0, -1},
+		{"or may be, because it has not been measured", []Candidate{rested(350*ms, 0), rested(0, 0)}, 0, -1},
+		{"a very slow node need not wait for that", []Candidate{rested(351*ms, 0), rested(0, 0)}, 0, 1},
 		{"its test is in progress", []Candidate{slow, with(unknown, func(c *Candidate) { c.Tests = 1 })}, 0, -1},
 		{"an equally slow node is rarely tested", []Candidate{slow, passed(99)}, 0, -1},
 		{"after a hundred calls it is", []Candidate{slow, passed(100)}, 0, 1},
