@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -279,5 +280,7 @@ func (r *Replica) CheckDisk(limit time.Duration) error {
 	if r.cfg.Durability != store.Fsync || took <= limit {
 		return nil
 	}
-	return r.fault(store.Unavailable, "write", fmt.Sprintf("this replica's disk needs %v for a sync", took.Round(time.Millisecond)), "")
+	err := r.fault(store.Unavailable, "write", fmt.Sprintf("this replica's disk needs %v for a sync", took.Round(time.Millisecond)), "")
+	err.Reason = storeerr.SlowDisk
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -149,16 +150,11 @@ func (k *Call) rejectedQuickly(err *store.Error) bool {
 	case !k.quick, k.Reach != transport.Answered:
 		return false
 	case k.Keyspace.Mode == store.AP: // it reports TooStale only after all its time
-		return err.Code == store.SessionUnreachable || k.rejectedForDisk(err)
+		return err.Code == store.SessionUnreachable || err.Reason == storeerr.SlowDisk
 	case k.Kind == LeaderRead:
 		return err.Code == store.Unavailable && !errors.Is(err, keycopy.Paused)
 	}
 	return refusesLevel(err)
-}
-
-// rejectedForDisk reports whether the node has rejected a test write because its disk is too slow to pass.
-func (k *Call) rejectedForDisk(err *store.Error) bool {
-	return k.writeRequest().GetMaxSyncNs() > 0 && err.Code == store.Unavailable && !errors.Is(err, keycopy.Paused)
 }
 
 // continueQuickRound is called after a failed exchange. It reports whether the call is in its quick round, and then

@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -178,7 +179,7 @@ func (k *Call) noteFailed(err *store.Error, took time.Duration) {
 	}
 	took -= k.setup
 	switch {
-	case k.rejectedForDisk(err):
+	case err.Reason == storeerr.SlowDisk:
 		k.service.NoteStillSlow(k.Node, k.choice.Limit+failureTime, k.ended)
 	case refusesLevel(err), k.rejectedQuickly(err):
 		k.service.Note(k.Node, estimate.Outcome{Served: false}, k.ended)
