@@ -176,6 +176,8 @@ var localCases = []adviceCase{
 	},
 	{
 		setup: threeProcesses + "; keyspace create pairs --mode cp --groups 3 --replicas 2; node kill n2", line: "cluster remove n2 --dead --yes",
+		// Until a leader notices that it has lost its majority, it can still remove its only follower.
+		fault:  func(term terminal) { term.await("doctor", "quorum") },
 		hint:   "; if they are permanently lost, keep their directories, and `kvctl cluster recover NODES`",
 		before: commands("node kill n1 n3"), fill: []string{"NODES", "n1 n3"}, after: commands("node start n1 n3"), long: true,
 	},
