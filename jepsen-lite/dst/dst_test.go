@@ -174,7 +174,7 @@ func TestSameSeedGivesSameRun(t *testing.T) {
 func TestOnlyTheSameSeedGivesTheSameOperator(t *testing.T) {
 	sim := mustCompile(t, program{operator: true})
 	first := checkRepeats(t, sim, 1)
-	if other, _ := mustRun(t, sim, 2); first.verdict == check.Fail || other.hash == first.hash {
+	if other, _ := mustRun(t, sim, 2); first.verdict == check.Fail || other.verdict == check.Fail || other.hash == first.hash {
 		t.Errorf("seed 1: %+v\nseed 2: %+v", first, other)
 	}
 }
