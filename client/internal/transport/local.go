@@ -70,9 +70,10 @@ func (l *Local) RoundTrip(ctx context.Context, x *Exchange) error {
 			x.Reach = Answered
 			return nil
 		case <-due:
+			x.Wait.Err = x.Wait.Check(ctx)
 		case <-parent.Done():
+			x.Wait.Err = parent.Err()
 		}
-		x.Wait.Err = x.Wait.Check(ctx)
 	}
 	x.Request, x.Reach = proto.Clone(r), Unanswered // the read still uses r
 	return protocol.FromStatus(x.Wait.Err)

@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -97,4 +98,35 @@ func TestWaitDoesNotSpinOnAnOverdueContext(t *testing.T) {
 			t.Errorf("the deadline was read %d times", calls)
 		}
 	})
+}
+
+// untold is a context whose children have not yet learned of its end. They always learn of it a moment late.
+type untold struct{ context.Context }
+
+func (untold) Value(any) any                { return nil }
+func (untold) AfterFunc(func()) func() bool { return func() bool { return true } }
+
+func TestWaitEndsBeforeACancellationHasReachedItsContext(t *testing.T) {
+	for name, x := range map[string]*Exchange{
+		"in the process":  {Node: "n0", Request: &kvpb.ReadRequest{Key: "k"}},
+		"on a connection": putAt("n1"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			onLine(t, func(t *testing.T, l *line) {
+				l.wait(new(int))
+				node := ownNode{make(chan struct{})}
+				defer close(node.release)
+				caller, cancel := context.WithCancel(t.Context())
+				ctx := deadline.With(untold{caller}, time.Time{})
+				defer ctx.Free()
+				_ = ctx.Done() // from now on, it depends on being told
+				time.AfterFunc(time.Millisecond, cancel)
+
+				err := NewLocal(node, l.conns, t.Context().Done()).RoundTrip(ctx, x)
+				if err == nil || x.Reach != Unanswered || !errors.Is(x.Wait.Err, context.Canceled) {
+					t.Errorf("%v, %v, %v", x.Reach, err, x.Wait.Err)
+				}
+			})
+		})
+	}
 }

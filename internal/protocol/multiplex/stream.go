@@ -139,7 +139,8 @@ func (s *Stream) Do(ctx context.Context, m protocol.Sealed, until time.Time, wai
 		return Reply{}, false
 	}
 	// checkDeadlines watches the deadline, so the context needs no timer for it.
-	canceled := deadline.Outer(ctx).Done()
+	outer := deadline.Outer(ctx)
+	canceled := outer.Done()
 	for {
 		select {
 		case signal := <-r.signals:
@@ -154,7 +155,7 @@ func (s *Stream) Do(ctx context.Context, m protocol.Sealed, until time.Time, wai
 			}
 			s.extend(ctx, r)
 		case <-canceled:
-			return s.abandon(ctx.Err(), context.Cause(ctx), r), true
+			return s.abandon(outer.Err(), context.Cause(outer), r), true
 		}
 	}
 }

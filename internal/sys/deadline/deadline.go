@@ -31,7 +31,7 @@ func With(parent context.Context, at time.Time) *Context {
 }
 
 // Outer returns the parent of a Context, for callers who watch the deadline themselves. It returns
-// other contexts unchanged.
+// other contexts unchanged. When the parent is done, take the error from it, because ctx ends a moment later.
 func Outer(ctx context.Context) context.Context {
 	for {
 		c, ok := ctx.(*Context)
