@@ -27,7 +27,7 @@ import (
 // has chosen that node, and asking it takes no round trip. An ap session that moved would also be unavailable there in
 // the next partition.
 
-// failureTime is what a failed attempt counts as, on top of its own duration.
+// failureTime is the least that a failed attempt counts as, on top of its own duration.
 const failureTime = maxWait
 
 // serviceState is the part of a call in the estimates.
@@ -188,7 +188,9 @@ func (k *Call) noteFailed(err *store.Error, took time.Duration) {
 		}
 	case k.blamesNode(err, took):
 		lost := k.Changes() && (k.Reach == transport.Unanswered || err.MaybeApplied())
-		k.service.Note(k.Node, estimate.Outcome{Failed: true, Lost: lost, Took: took + failureTime}, k.ended)
+		// A prompt error must exceed the tolerance of any node that serves, which is about twice its time.
+		penalty := max(failureTime, 3*k.service.SlowestServed(k.ended))
+		k.service.Note(k.Node, estimate.Outcome{Failed: true, Lost: lost, Took: took + penalty}, k.ended)
 	}
 }
 

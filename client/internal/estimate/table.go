@@ -68,6 +68,14 @@ func (t *Table) ServedIn(node string, now time.Time) time.Duration {
 	return r.servedIn
 }
 
+// SlowestServed returns the longest ServedIn of all nodes.
+func (t *Table) SlowestServed(now time.Time) (slowest time.Duration) {
+	for _, r := range t.records {
+		slowest = max(slowest, t.ServedIn(r.node, now))
+	}
+	return slowest
+}
+
 // SlowSince returns since when the estimate of a node has exceeded Slack. It must do so now.
 func (t *Table) SlowSince(node string) time.Time { return t.of(node).slowSince }
 

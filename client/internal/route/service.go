@@ -194,6 +194,13 @@ func (s Service) TimeToServe(node string, now time.Time) time.Duration {
 	return max(s.table.ServedIn(node, now), s.router.roundTripTo(node))
 }
 
+// SlowestServed returns the longest of the times in which the nodes have last served such a call.
+func (s Service) SlowestServed(now time.Time) time.Duration {
+	s.router.mu.Lock()
+	defer s.router.mu.Unlock()
+	return s.table.SlowestServed(now)
+}
+
 // Faster returns those of the nodes that may need much less than the given time.
 func (s Service) Faster(nodes []string, took time.Duration, need *health.Need, now time.Time) []string {
 	s.router.mu.Lock()
