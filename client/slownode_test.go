@@ -23,14 +23,6 @@ type behavior struct {
 
 func (b behavior) String() string { return b.name }
 
-func (b behavior) write(context.Context, store.Command) (store.Result, error) {
-	if rand.Float64() < b.failures {
-		return store.Result{}, store.Unavailable
-	}
-	time.Sleep(b.took)
-	return store.Result{}, nil
-}
-
 var (
 	slowNode     = behavior{name: "slow", took: 400 * time.Millisecond}
 	verySlowNode = behavior{name: "very slow", took: 1600 * time.Millisecond}
@@ -43,7 +35,13 @@ func withBehaviors(t *testing.T, nodes [3]behavior, test func(*testing.T, *clien
 	t.Run(fmt.Sprint(nodes), func(t *testing.T) {
 		world(t, store.AP, func(t *testing.T, w *cluster) {
 			for i, b := range nodes {
-				w.nodes[fmt.Sprint("n", i+1)].write = b.write
+				w.nodes[fmt.Sprint("n", i+1)].write = func(context.Context, store.Command) (store.Result, error) {
+					if rand.Float64() < b.failures {
+						return store.Result{}, store.Unavailable
+					}
+					time.Sleep(b.took)
+					return store.Result{}, nil
+				}
 			}
 			test(t, w.open(func(cfg *client.Config) { cfg.Near = "n1" }))
 		})
