@@ -12,6 +12,9 @@ type tradeoff struct {
 	reason string
 }
 
+const sharedLink = "The large calls of a burst share the link, and finish together. " +
+	"To begin with only 1 MiB lets the first calls finish sooner, but leaves a long link mostly idle."
+
 // tradeoffs lists the only workloads that may be slower than on a release. None of their calls may fail.
 var tradeoffs = []tradeoff{
 	{
@@ -20,7 +23,7 @@ var tradeoffs = []tradeoff{
 			"With a stream each, they would exceed the node's limit of streams.",
 	},
 	{
-		seeds: []uint64{325}, newest: "0.6.0", factor: 1.45,
+		seeds: []uint64{325, 1000193, 1000273, 1000386}, newest: "0.6.0", factor: 1.45,
 		reason: "A burst of puts arrives in several messages, and all but the first wait for a second sync. " +
 			"To wait for further messages would delay every lone write.",
 	},
@@ -40,8 +43,16 @@ var tradeoffs = []tradeoff{
 	},
 	{
 		seeds: []uint64{1000041, 1000048, 1000109, 1000205, 1000206, 1000252, 1000371}, newest: "0.7.0", factor: 1.7,
-		reason: "The large calls of a burst share the link, and finish together. " +
-			"To begin with only 1 MiB lets the first calls finish sooner, but leaves a long link mostly idle.",
+		reason: sharedLink,
+	},
+	{
+		seeds: []uint64{1000082, 1000168, 1000232, 1000305, 1000308, 1000401, 1000464}, newest: "0.6.0", factor: 1.5,
+		reason: sharedLink,
+	},
+	{
+		seeds: []uint64{1000065}, newest: "0.7.0", factor: 1.6,
+		reason: "A burst of puts takes from 1.6 to 3.8 ms with either build, depending on how many syncs it spans. " +
+			"Since 0.8.0 it spans three more often.",
 	},
 }
 
