@@ -150,7 +150,7 @@ func TestCommentsAndSpacesAreReadAsByRedis(t *testing.T) {
 	if linktest.IsLong() {
 		length = 4
 	}
-	r, texts := redistest.Dial(t, startRedis(t)), []string{""}
+	addr, texts := startRedis(t), []string{""}
 	for range length {
 		shorter := texts
 		texts = []string{""}
@@ -160,7 +160,11 @@ func TestCommentsAndSpacesAreReadAsByRedis(t *testing.T) {
 			}
 		}
 	}
-	for _, text := range texts {
+	var r *redistest.Client
+	for i, text := range texts {
+		if i%1000 == 0 { // a connection's deadline covers all of its calls
+			r = redistest.Dial(t, addr)
+		}
 		for _, form := range []string{"local a=1 %s\na=a*3 return a", "local a=1 return '%s'", "local a=1 return [[%s]]"} {
 			source := fmt.Sprintf(form, text)
 			r.Send(redistest.Bulk("EVAL", source, "0"))
