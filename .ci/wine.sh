@@ -70,7 +70,8 @@ build_for_windows() {
 		errors=\$(mktemp -p '$out')
 		wine '$out/windows/kvctl.exe' "\$@" 2>"\$errors"
 		status=\$?
-		cat "\$errors" >&2
+		# Wine may add a message of its own while the process exits.
+		grep -av '^wine client error:' "\$errors" >&2
 		exit \$status
 	EOF
 	chmod +x "$out/windows/kvctl"
