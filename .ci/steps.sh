@@ -188,7 +188,7 @@ fetch_grpcurl() {
 	if timeout 120 micromamba create -y -p "$out/conda" -c conda-forge grpcurl; then
 		ln -s "$out/conda/bin/grpcurl" "$out/bin/"
 	else
-		GOBIN=$out/bin go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.3
+		GOBIN=$out/bin go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
 	fi
 }
 

@@ -42,7 +42,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - run: go test -timeout 30m ./...
       - name: The tour
         run: go run ./cmd/kvctl demo --tour
@@ -58,13 +58,16 @@ jobs:
     timeout-minutes: 90
     # The scripts install Debian's packages, and some tests create network namespaces as root.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the compatibility checks build the releases from the history
           persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
       - name: Let git use the checkout of another user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/cache@v4

@@ -72,7 +72,7 @@ type simulator struct {
 func compile(ctx context.Context, p program, dir string) (*simulator, error) {
 	node, err := exec.LookPath("node")
 	if err != nil {
-		return nil, fmt.Errorf("install Node.js 20 or later: %w", err)
+		return nil, fmt.Errorf("install Node.js 26 or later: %w", err)
 	}
 	goMod, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
 	if err != nil {

@@ -197,8 +197,9 @@ func TestGeneratedClientStoresItsBytes(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "main.ts"), []byte(useGeneratedClient), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	// The generator calls the compiler's JavaScript API, which TypeScript 7 lacks.
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `
-		npm install --silent --no-save --ignore-scripts --prefix . @hey-api/openapi-ts@0.99.0 typescript@5.9.3
+		npm install --silent --no-save --ignore-scripts --prefix . @hey-api/openapi-ts@0.99.0 typescript@6.0.3
 		node_modules/.bin/openapi-ts --input "$0/v1/openapi.yaml" --output sdk
 		node_modules/.bin/tsc --noCheck --target es2022 --module commonjs main.ts
 		node main.js "$0"`, n.url)

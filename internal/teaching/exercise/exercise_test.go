@@ -16,7 +16,7 @@ func TestWriteFindsTheCloneAboveTheSource(t *testing.T) {
 	clone, dir := filepath.Join(t.TempDir(), "a $1 clone"), t.TempDir()
 	must(t, os.MkdirAll(filepath.Join(clone, "bench"), 0o700))
 	for name, text := range map[string]string{
-		"go.mod": "module " + modulePath + "\r\n\r\ngo 1.26.0\r\n", "go.sum": "",
+		"go.mod": "module " + modulePath + "\r\n\r\ngo 1.27.0\r\n", "go.sum": "",
 		"bench/go.mod": "module " + modulePath + "/bench\n",
 	} {
 		must(t, os.WriteFile(filepath.Join(clone, name), []byte(text), 0o600))
