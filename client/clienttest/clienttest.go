@@ -212,8 +212,7 @@ func (c *Cluster) patient() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(c.t.Context(), patience)
 }
 
-// Bubble runs f in virtual time, like synctest.Test. With the race detector it also keeps the
-// process on one processor, because the detector crashes otherwise (Go 1.26).
+// Bubble runs f in virtual time, like synctest.Test.
 //
 // Waiting takes no time in a bubble. Something that waits for a socket or a file stops the clock:
 // test an HTTP server over net.Pipe, or call its handler.

@@ -84,9 +84,6 @@ func TestBothSidesOfACutInVirtualTime(t *testing.T) {
 
 // An application's test may use synctest.Test instead of Bubble.
 func TestClusterLivesInAPlainBubble(t *testing.T) {
-	if raceDetector {
-		t.Skip("the race detector crashes in a bubble on several processors: docs/adr/0008")
-	}
 	synctest.Test(t, func(t *testing.T) {
 		c := cluster(t, 3)
 		began := time.Now()

@@ -16,7 +16,6 @@ import (
 // so the last one run, after f's own, and after a failure too.
 func Bubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
-	defer onOneProcessor()()
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) })
 		f(t)

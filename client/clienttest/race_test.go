@@ -1,5 +1,0 @@
-//go:build race
-
-package clienttest_test
-
-const raceDetector = true

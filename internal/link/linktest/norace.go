@@ -1,5 +1,0 @@
-//go:build !race
-
-package linktest
-
-func onOneProcessor() func() { return func() {} }
