@@ -73,6 +73,24 @@ func TestTruncatedJSONIsNeverTakenForWhole(t *testing.T) {
 	}
 }
 
+func TestSyntaxErrorNamesItsLine(t *testing.T) {
+	for _, text := range []string{
+		"[" + rowB + ",\n\n" + rowB + "\n]\n[" + rowA + "]",
+		rowB + "\n\n" + rowB,
+		"{\"header\":{\n},\n\"kvs\":[\n" + etcdA + ",\n" + etcdA + "\n],\n\"count\":2}",
+	} {
+		lines := strings.Split(text, "\n")
+		for i := 2; i < len(lines); i++ { // the first lines decide the format
+			damaged := slices.Clone(lines)
+			damaged[i] = "?" + damaged[i]
+			got := read(strings.Join(damaged, "\n"), Options{})
+			if want := fmt.Sprintf("line %d: the JSON is not valid", i+1); !strings.Contains(got, want) {
+				t.Errorf("%q is read as %q, want %q", damaged, got, want)
+			}
+		}
+	}
+}
+
 func TestRowWithTooManyMembersIsRefusedBeforeItIsDecoded(t *testing.T) {
 	text := `{"key":"k","members":[` + strings.Repeat("{},", 300_000) + "{}]}"
 	var before, after runtime.MemStats

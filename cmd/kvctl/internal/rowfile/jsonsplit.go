@@ -3,11 +3,12 @@ package rowfile
 import (
 	"bufio"
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"iter"
 	"regexp"
+	"strings"
 )
 
 // maxObject limits the JSON of one row. It is enough for 5 MiB of siblings in which every byte is escaped.
@@ -58,7 +59,8 @@ func (f *File) objects(text *bufio.Reader) iter.Seq2[object, error] {
 			return
 		}
 		d := &document{in: lineCounter{in: &withoutMarks{in: text}}, summary: &f.Summary, yield: yield}
-		d.decoder = json.NewDecoder(&d.in)
+		// The text of a row is checked later, so that a bad row does not end the file.
+		d.decoder = jsontext.NewDecoder(&d.in, jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true))
 		if err := d.read(f.framing); err != nil && err != errStopped {
 			yield(object{}, d.describe(err))
 		}
@@ -110,23 +112,25 @@ func readLine(in *bufio.Reader, b []byte) ([]byte, error) {
 	}
 }
 
-// lineCounter is the input of a json.Decoder. It finds the lines of the decoder's offsets, and limits how
+// lineCounter is the input of a jsontext.Decoder. It finds the lines of the decoder's offsets, and limits how
 // far the decoder reads ahead.
 type lineCounter struct {
 	in      io.Reader
 	offset  int64
 	breaks  int          // line breaks before offset
 	pending bytes.Buffer // the bytes from offset on that were read
+	err     error        // of the last read, which the decoder wraps
 }
 
-func (c *lineCounter) Read(b []byte) (int, error) {
+func (c *lineCounter) Read(b []byte) (n int, err error) {
 	room := maxObject - c.pending.Len()
 	if room == 0 {
-		return 0, errLargeObject
+		c.err = errLargeObject
+		return 0, c.err
 	}
-	n, err := c.in.Read(b[:min(len(b), room)])
+	n, c.err = c.in.Read(b[:min(len(b), room)])
 	c.pending.Write(b[:n])
-	return n, err
+	return n, c.err
 }
 
 // advance moves on to an offset, and returns its line.
@@ -136,22 +140,29 @@ func (c *lineCounter) advance(offset int64) int {
 	return c.breaks + 1
 }
 
+// advanceToValue moves on to the first value after an offset, if there is one, and returns its line.
+func (c *lineCounter) advanceToValue(offset int64) int {
+	c.advance(offset)
+	gap := bytes.IndexFunc(c.pending.Bytes(), func(r rune) bool { return !strings.ContainsRune(",: \t\r\n", r) })
+	return c.advance(offset + int64(max(gap, 0)))
+}
+
 func countBreaks(text []byte) int { return bytes.Count(text, []byte("\n")) }
 
 var (
-	errStopped = errors.New("the caller wants no more objects")
-	errMixed   = invalid("a file for each part", "the JSON continues with a value of another kind")
+	errStopped   = errors.New("the caller wants no more objects")
+	errTruncated = invalid("the whole file; check the exit status of the command that wrote it", "the file ends within its JSON")
+	errMixed     = invalid("a file for each part", "the JSON continues with a value of another kind")
 )
 
 // document splits JSON whose line breaks have no meaning. It holds one object in memory at a time.
 type document struct {
 	in      lineCounter
-	decoder *json.Decoder
+	decoder *jsontext.Decoder
 	summary *Summary
 	yield   func(object, error) bool
 
-	value   json.RawMessage // the value that was read last
-	objects int             // that were yielded
+	objects int // that were yielded
 }
 
 // read yields all objects. The file may have several values at the top, as after cat.
@@ -163,73 +174,74 @@ func (d *document) read(f framing) error {
 	case inEtcdResponses:
 		readPart = d.readEtcdResponse
 	}
-	for d.decoder.More() {
+	for d.more() {
 		if err := readPart(); err != nil {
 			return err
 		}
 	}
-	switch _, err := d.decoder.Token(); err {
-	case io.EOF:
-		return nil
-	case nil: // More hides a read that has failed only once
-		return io.ErrUnexpectedEOF
-	default:
+	if _, err := d.decoder.ReadToken(); err != io.EOF {
 		return err
 	}
+	return nil
+}
+
+// more reports whether a value follows. If an error follows instead, the next read returns it.
+func (d *document) more() bool {
+	next := d.decoder.PeekKind()
+	return next != jsontext.KindInvalid && next != jsontext.KindEndArray && next != jsontext.KindEndObject
 }
 
 // readObject yields the next value.
 func (d *document) readObject() error {
-	if err := d.decoder.Decode(&d.value); err != nil {
+	value, err := d.decoder.ReadValue()
+	if err != nil {
 		return err
 	}
 	d.objects++
-	line := d.in.advance(d.decoder.InputOffset()) - countBreaks(d.value)
-	if !d.yield(object{Position{line, d.objects}, d.value}, nil) {
+	line := d.in.advance(d.decoder.InputOffset()) - countBreaks(value)
+	if !d.yield(object{Position{line, d.objects}, value}, nil) {
 		return errStopped
 	}
 	return nil
 }
 
 // readArray yields the elements of an array.
-func (d *document) readArray() error { return d.readBetween('[', ']', d.readObject) }
+func (d *document) readArray() error { return d.readParts(jsontext.KindBeginArray, d.readObject) }
 
-// readBetween reads an array or an object, and calls readPart for each element or field.
-func (d *document) readBetween(opening, closing json.Delim, readPart func() error) error {
-	if err := d.expect(opening); err != nil {
+// readParts reads an array or an object, and calls readPart for each element or field.
+func (d *document) readParts(opening jsontext.Kind, readPart func() error) error {
+	switch token, err := d.decoder.ReadToken(); {
+	case err != nil:
 		return err
+	case token.Kind() != opening:
+		return errMixed
 	}
-	for d.decoder.More() {
+	for d.more() {
 		if err := readPart(); err != nil {
 			return err
 		}
 	}
-	return d.expect(closing)
-}
-
-// expect reads a bracket or a brace.
-func (d *document) expect(want json.Delim) error {
-	token, err := d.decoder.Token()
-	if err == nil && token != want {
-		return errMixed
-	}
+	_, err := d.decoder.ReadToken() // the decoder accepts only the matching bracket or brace
 	return err
 }
 
 // describe returns a *BadRow for an error in the JSON, and an error of the input as it is.
 func (d *document) describe(err error) error {
-	d.decoder.More() // skips the white space before the value that has the error
-	line := d.in.advance(d.decoder.InputOffset())
+	if errors.Is(err, d.in.err) {
+		err = d.in.err
+	}
+	offset := d.decoder.InputOffset()
+	syntax, isSyntax := errors.AsType[*jsontext.SyntacticError](err)
 	switch {
-	case err == io.EOF, err == io.ErrUnexpectedEOF:
-		return badLine(line, invalid("the whole file; check the exit status of the command that wrote it", "the file ends within its JSON"))
+	case err == errMixed:
+		return badLine(d.in.advance(offset), errMixed)
 	case err == errLargeObject:
-		return badLine(line, errLargeObject)
-	case err == errMixed, errors.As(err, new(*json.UnmarshalTypeError)):
-		return badLine(line, errMixed)
-	case errors.As(err, new(*json.SyntaxError)):
-		return badLine(line, invalid("JSON with straight double quotes, no comments, and no comma before ] or }",
-			"the JSON is not valid from here on: %v", err))
+		return badLine(d.in.advanceToValue(offset), errLargeObject)
+	case err == io.ErrUnexpectedEOF, isSyntax && syntax.Err == io.ErrUnexpectedEOF:
+		return badLine(d.in.advanceToValue(offset), errTruncated)
+	case isSyntax:
+		return badLine(d.in.advance(syntax.ByteOffset), invalid("JSON with straight double quotes, no comments, and no comma before ] or }",
+			"the JSON is not valid from here on: %v", syntax.Err))
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package rowfile
 import (
 	"encoding/base64"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"strconv"
 	"strings"
 
@@ -97,21 +98,22 @@ func (p *jsonParser) etcdRow(o object) (Row, *store.Error) {
 // readEtcdResponse yields the entries of a response of etcd. It warns if the response has fewer than its range.
 func (d *document) readEtcdResponse() error {
 	before, count := d.objects, 0
-	err := d.readBetween('{', '}', func() error {
-		name, err := d.decoder.Token()
-		switch {
-		case err != nil:
+	err := d.readParts(jsontext.KindBeginObject, func() error {
+		name, err := d.decoder.ReadToken()
+		if err != nil {
 			return err
-		case name == "kvs":
+		}
+		switch name.String() {
+		case "kvs":
 			return d.readArray()
-		case name != "header" && name != "more" && name != "count":
-			return errMixed
+		case "header", "more":
+			return d.decoder.SkipValue()
+		case "count":
+			value, err := d.decoder.ReadValue()
+			count, _ = strconv.Atoi(strings.Trim(string(value), `"`)) // only the warning depends on it
+			return err
 		}
-		err = d.decoder.Decode(&d.value)
-		if name == "count" {
-			count, _ = strconv.Atoi(strings.Trim(string(d.value), `"`)) // only the warning depends on it
-		}
-		return err
+		return errMixed
 	})
 	if count > d.objects-before {
 		d.summary.warn("etcd has counted more keys than the file has, as after etcdctl get --limit")
