@@ -24,7 +24,7 @@ type flagSpec struct{ kind, value, short string }
 
 var (
 	// A line of help on a flag: "  -o, --output string   table or json (default "table")".
-	flagLine    = regexp.MustCompile(`^ +(?:-(\w), )?--([\w-]+)(?: (\S+))?   *(.*)$`)
+	flagLine    = regexp.MustCompile(`^ +(?:-(\w), )?--([\w-]+)(?:\[=true\|false\]| (\S+))?   *(.*)$`)
 	defaultText = regexp.MustCompile(`\(default (.*)\)$`)
 	lineWrap    = regexp.MustCompile(`\n {16,}`) // within the help on a flag
 	aliasLine   = regexp.MustCompile(`\nAliases:\n  (.*)\n`)

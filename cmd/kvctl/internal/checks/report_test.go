@@ -2,6 +2,7 @@ package checks
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -101,7 +102,7 @@ func TestHelpOfRunGroupsEveryFlag(t *testing.T) {
 	defined := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(runFlags).define(defined)
 	defined.VisitAll(func(f *pflag.Flag) {
-		if !strings.Contains(grouped, "      --"+f.Name+" ") && !strings.Contains(grouped, "-"+f.Shorthand+", --"+f.Name+" ") {
+		if !regexp.MustCompile(`(?m)^  (-\w, |    )--` + f.Name + `[ []`).MatchString(grouped) {
 			t.Errorf("--%s is in no group", f.Name)
 		}
 	})

@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"fmt"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -42,13 +43,24 @@ func TestScanReturnsEachKeyOnceInPages(t *testing.T) {
 		slices.Reverse(reversed)
 		path := "/keyspaces/" + keyspace + "/keys?limit=3&prefix=k/"
 		for parameters, want := range map[string][]string{
-			"": all, "&reverse=true": reversed, "&from=k/2&to=k/7&keys_only=true": all[2:7], "&from=k/2&to=k/7&reverse=1": reversed[3:8],
+			"": all, "&reverse=true": reversed, "&from=k/2&to=k/7&keys_only=true": all[2:7], "&from=k/2&to=k/7&reverse=true": reversed[3:8],
 		} {
 			if got := a.pages(path + parameters); !slices.Equal(got, want) {
 				t.Errorf("%s has %v, want %v", path+parameters, got, want)
 			}
 		}
 		a.want(a.do("", "GET", "/keyspaces/"+keyspace+"/keys?prefix=k/&from=k/2&count=true"), 200, `"count":8`)
+	}
+}
+
+func TestBooleanParameterMayBeADigit(t *testing.T) {
+	t.Parallel()
+	a := start(t, 1)
+	a.web = new(http.Client) // without the check against the document: OpenAPI has only true and false
+	a.want(a.do("v", "PUT", "/keyspaces/orders/keys/a"), 200)
+	a.want(a.do("v", "PUT", "/keyspaces/orders/keys/b"), 200)
+	if got := a.pages("/keyspaces/orders/keys?reverse=1&keys_only=0"); !slices.Equal(got, []string{"b", "a"}) {
+		t.Errorf("the scan returns %v", got)
 	}
 }
 
@@ -98,7 +110,7 @@ func TestBadInputIsExplained(t *testing.T) {
 		{`{"then":[{"op":"get","key":"a"},null]}`, []string{"POST", txn}, 400, "null"},
 		{`{"then":[{"op":"get","key":"a","keys":"b"}]}`, []string{"POST", txn}, 400, `the field \"keys\" is not known`},
 		{`{"then":[{"op":"get","key":"a","lease":1}]}`, []string{"POST", txn}, 400, "lease"},
-		{`{"then":[{"op":"get","key":1}]}`, []string{"POST", txn}, 400, `then.key\" must be a string, not number`},
+		{`{"then":[{"op":"get","key":1}]}`, []string{"POST", txn}, 400, `then.0.key\" must be a string, not number`},
 		{string(make([]byte, 6<<20+1)), []string{"POST", txn}, 413, "6291456"},
 		{`{"ttl":"1"}`, []string{"POST", leases}, 400, `ttl: \"1\" is not a duration`},
 		{`{"ttl":30}`, []string{"POST", leases}, 400, `the field \"ttl\" must be a string, not number`},
