@@ -193,8 +193,13 @@ method:
 	for p.shiftKey(kb.ArrowRight); p.text("#step-text") != ""; p.shiftKey(kb.ArrowRight) {
 		states, texts = append(states, state()), append(texts, p.text("#step-text"))
 	}
-	if got, want := slices.Compact(states), []string{"0/0", "1/0", "2/0", "3/0", "3/1", "3/2", "3/3"}; !slices.Equal(got, want) {
-		t.Errorf("copies/committed: %q, want %q; the steps are\n%s", got, want, strings.Join(texts, "\n"))
+	orders := []string{ // a commit needs two copies, so the third may come later
+		"0/0 1/0 2/0 3/0 3/1 3/2 3/3",
+		"0/0 1/0 2/0 2/1 3/1 3/2 3/3",
+		"0/0 1/0 2/0 2/1 2/2 3/2 3/3",
+	}
+	if got := strings.Join(slices.Compact(states), " "); !slices.Contains(orders, got) {
+		t.Errorf("copies/committed: %q, want one of %q; the steps are\n%s", got, orders, strings.Join(texts, "\n"))
 	}
 	if all := strings.Join(texts, "\n"); !strings.Contains(all, "n1 to n2: append") || !strings.Contains(all, "n2 appends entry") {
 		t.Errorf("the steps are\n%s", all)

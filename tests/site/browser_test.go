@@ -160,7 +160,8 @@ func TestLessonsPlayFromFiles(t *testing.T) {
 	if err != nil || len(manual) < 10 {
 		t.Fatalf("the manual has the pages %q, %v", manual, err)
 	}
-	for _, width := range []int64{1024, 390, 1440} {
+	widths := []int64{1024, 390, 1440}
+	for _, width := range widths {
 		t.Run(fmt.Sprintf("at %d", width), func(t *testing.T) {
 			t.Parallel()
 			p := open(t, browsertest.Start(t), filepath.Join(dir, "index.html"), width)
@@ -176,9 +177,15 @@ func TestLessonsPlayFromFiles(t *testing.T) {
 					p.press("#next-lesson")
 				}
 			}
-			for _, name := range manual {
-				p.visit(name)
-				p.check()
+		})
+	}
+	// A browser has a time limit, so each page of the manual gets one of its own.
+	for _, name := range manual {
+		t.Run(filepath.Base(name), func(t *testing.T) {
+			t.Parallel()
+			browser := browsertest.Start(t)
+			for _, width := range widths {
+				open(t, browser, name, width).check()
 			}
 		})
 	}
