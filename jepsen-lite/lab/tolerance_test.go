@@ -37,3 +37,13 @@ func TestNumberInAToleranceMatchesItsText(t *testing.T) {
 		}
 	}
 }
+
+// Users' experiments rely on these anchors. Version 0.20.0 of the JSONPath library takes them literally.
+func TestPatternInAPathMayHaveAnchors(t *testing.T) {
+	for path, want := range map[string]string{`$[?search(@, '^or')]`: "order", `$[?match(@, '^.*or$')]`: "color"} {
+		matches, err := selecting(path, map[string]any{"expect": want})
+		if err != nil || !matches([]any{"order", "color"}) {
+			t.Errorf("%s does not find just %q (error: %v)", path, want, err)
+		}
+	}
+}
