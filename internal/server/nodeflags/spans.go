@@ -1,8 +1,9 @@
 package nodeflags
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net/url"
@@ -12,8 +13,8 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
-	"go.opentelemetry.io/otel/exporters/stdout/stdouttrace"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/dialkv/dialkv/store"
 )
@@ -65,22 +66,25 @@ func spanFile(name string) (sdktrace.SpanExporter, error) {
 	if err != nil {
 		return nil, &store.Error{Code: store.Invalid, Msg: "--trace-to cannot be written", Cause: err, Try: "a file in an existing directory, or http://HOST:4318"}
 	}
-	out, err := stdouttrace.New(stdouttrace.WithWriter(limited{f}))
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return fileExporter{out, f}, nil
+	return fileExporter{json.NewEncoder(limited{f}), f}, nil
 }
 
+// fileExporter takes the place of OpenTelemetry's stdouttrace, whose format changes between releases.
 type fileExporter struct {
-	*stdouttrace.Exporter
-	file *os.File
+	lines *json.Encoder
+	file  *os.File
+}
+
+// ExportSpans writes a line for each span.
+func (e fileExporter) ExportSpans(_ context.Context, spans []sdktrace.ReadOnlySpan) (err error) {
+	for _, span := range spans {
+		err = cmp.Or(e.lines.Encode(tracetest.SpanStubFromReadOnlySpan(span)), err)
+	}
+	return err
 }
 
 // Shutdown closes the file.
-func (e fileExporter) Shutdown(ctx context.Context) error {
-	return errors.Join(e.Exporter.Shutdown(ctx), e.file.Close())
-}
+func (e fileExporter) Shutdown(context.Context) error { return e.file.Close() }
 
 // limited is a file that does not grow beyond maxSpanFile.
 type limited struct{ *os.File }

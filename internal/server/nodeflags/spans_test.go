@@ -3,6 +3,7 @@ package nodeflags
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
@@ -12,7 +13,10 @@ import (
 	"strings"
 	"testing"
 
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 )
 
 // makeSpans makes spans with these names and shuts their processor down.
@@ -47,6 +51,27 @@ func TestSpansGoToAFileAsALineEach(t *testing.T) {
 	}
 	if got := strings.Join(names, " "); got != "first second third" {
 		t.Errorf("the file has the spans %s", got)
+	}
+}
+
+// Scripts read the file, so its format must not change with a library.
+func TestSpanFileKeepsItsFormat(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "spans.jsonl")
+	out, err := spanFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	attributes := []attribute.KeyValue{attribute.String("node", "n1")}
+	span := tracetest.SpanStub{Name: "put", Attributes: attributes, Resource: resource.NewSchemaless(attributes...)}
+	if err := errors.Join(out.ExportSpans(t.Context(), tracetest.SpanStubs{span}.Snapshots()), out.Shutdown(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(name)
+	const list = `[{"Key":"node","Value":{"Type":"STRING","Value":"n1"}}]`
+	for _, want := range []string{`"Name":"put"`, `"SpanContext":{"TraceID":"`, `"StartTime":"`, `"Attributes":` + list, `"Resource":` + list} {
+		if !bytes.Contains(text, []byte(want)) {
+			t.Errorf("the file lacks %s: %s (error: %v)", want, text, err)
+		}
 	}
 }
 
