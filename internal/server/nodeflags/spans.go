@@ -66,39 +66,40 @@ func spanFile(name string) (sdktrace.SpanExporter, error) {
 	if err != nil {
 		return nil, &store.Error{Code: store.Invalid, Msg: "--trace-to cannot be written", Cause: err, Try: "a file in an existing directory, or http://HOST:4318"}
 	}
-	return fileExporter{json.NewEncoder(limited{f}), f}, nil
+	return fileExporter{f}, nil
 }
 
 // fileExporter takes the place of OpenTelemetry's stdouttrace, whose format changes between releases.
-type fileExporter struct {
-	lines *json.Encoder
-	file  *os.File
-}
+type fileExporter struct{ file *os.File }
 
 // ExportSpans writes a line for each span.
 func (e fileExporter) ExportSpans(_ context.Context, spans []sdktrace.ReadOnlySpan) (err error) {
 	for _, span := range spans {
-		err = cmp.Or(e.lines.Encode(tracetest.SpanStubFromReadOnlySpan(span)), err)
+		err = cmp.Or(e.appendSpan(span), err)
 	}
+	return err
+}
+
+// appendSpan writes one line, unless the file would grow beyond maxSpanFile.
+func (e fileExporter) appendSpan(span sdktrace.ReadOnlySpan) error {
+	line, err := json.Marshal(tracetest.SpanStubFromReadOnlySpan(span))
+	if err != nil {
+		return err
+	}
+	line = append(line, '\n')
+	info, err := e.file.Stat()
+	if err != nil {
+		return err
+	}
+	if info.Size()+int64(len(line)) > maxSpanFile {
+		return fmt.Errorf("%s has reached its limit of %d bytes", e.file.Name(), maxSpanFile)
+	}
+	_, err = e.file.Write(line)
 	return err
 }
 
 // Shutdown closes the file.
 func (e fileExporter) Shutdown(context.Context) error { return e.file.Close() }
-
-// limited is a file that does not grow beyond maxSpanFile.
-type limited struct{ *os.File }
-
-func (l limited) Write(b []byte) (int, error) {
-	info, err := l.Stat()
-	if err != nil {
-		return 0, err
-	}
-	if info.Size()+int64(len(b)) > maxSpanFile {
-		return 0, fmt.Errorf("%s has reached its limit of %d bytes", l.Name(), maxSpanFile)
-	}
-	return l.File.Write(b)
-}
 
 // reported logs when exports begin to fail and when they succeed again, once each. A failed export
 // affects nothing but its spans.

@@ -105,6 +105,29 @@ func TestFullSpanFileIsLoggedOnce(t *testing.T) {
 	}
 }
 
+func TestSpansAreWrittenAgainAfterAFullFileIsEmptied(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "spans.jsonl")
+	out, err := spanFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	exportAtSize := func(size int64, span string) error {
+		if err := os.Truncate(name, size); err != nil {
+			t.Fatal(err)
+		}
+		return out.ExportSpans(t.Context(), tracetest.SpanStubs{{Name: span}}.Snapshots())
+	}
+	if err := exportAtSize(maxSpanFile, "lost"); err == nil {
+		t.Error("a span was added to a full file")
+	}
+	if err := errors.Join(exportAtSize(0, "kept"), out.Shutdown(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := os.ReadFile(name); !bytes.HasPrefix(text, []byte(`{"Name":"kept"`)) {
+		t.Errorf("the file has %.100q (error: %v)", text, err)
+	}
+}
+
 func TestSpansGoToACollector(t *testing.T) {
 	got := make(chan string, 1)
 	there := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
