@@ -165,7 +165,6 @@ missing_packages() {
 	command -v etcd >/dev/null || echo etcd-server
 	command -v etcdctl >/dev/null || echo etcd-client
 	command -v ip >/dev/null || echo iproute2
-	command -v npm >/dev/null || echo npm
 	command -v gcc >/dev/null || echo gcc libc6-dev
 }
 
@@ -175,6 +174,7 @@ missing_programs() {
 	for program in nginx promtool grpcurl; do
 		command -v "$program" >/dev/null || echo "$program"
 	done
+	node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' 2>/dev/null || echo node
 }
 
 # unpack PACKAGE PATH takes one program out of a Debian package. Installing the package would start a
@@ -183,21 +183,23 @@ unpack() (
 	cd "$out" && timeout 120 apt-get download "$1" && dpkg-deb --extract "$1"_*.deb "$1" && mv "$1/$2" bin/
 )
 
-# fetch_grpcurl prefers the build of conda-forge, because compiling takes minutes. Debian 12 has none.
-fetch_grpcurl() {
-	if timeout 120 micromamba create -y -p "$out/conda" -c conda-forge grpcurl; then
-		ln -s "$out/conda/bin/grpcurl" "$out/bin/"
-	else
-		GOBIN=$out/bin go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
-	fi
+# from_conda PACKAGE PROGRAM… takes programs from a package of conda-forge. It needs micromamba.
+from_conda() {
+	local program prefix=$out/conda-$2
+	timeout 120 micromamba create -y -p "$prefix" -c conda-forge "$1" || return
+	for program in "${@:2}"; do
+		ln -s "$prefix/bin/$program" "$out/bin/" || return
+	done
 }
 
-# fetch_program NAME puts one of missing_programs into $out/bin, for this run only.
+# fetch_program NAME puts one of missing_programs into $out/bin, for this run only. Debian 12 has no
+# grpcurl, which takes minutes to compile, and its Node.js is too old.
 fetch_program() {
 	case $1 in
 	nginx) unpack nginx usr/sbin/nginx ;;
 	promtool) unpack prometheus usr/bin/promtool ;;
-	grpcurl) fetch_grpcurl ;;
+	grpcurl) from_conda grpcurl grpcurl || GOBIN=$out/bin go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4 ;;
+	node) from_conda nodejs=26 node npm npx ;;
 	esac
 }
 
@@ -219,7 +221,7 @@ require() {
 install_packages() {
 	local missing program
 	mkdir -p "$out/bin"
-	export PATH=$PATH:$out/bin
+	export PATH=$out/bin:$PATH
 	missing=$(missing_packages | xargs)
 	# shellcheck disable=SC2086 # a list of words
 	[ -z "$missing$(missing_programs)" ] || apt_install $missing
