@@ -174,7 +174,12 @@ missing_programs() {
 	for program in nginx promtool grpcurl; do
 		command -v "$program" >/dev/null || echo "$program"
 	done
-	node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' 2>/dev/null || echo node
+	has_node || echo node
+}
+
+# has_node reports whether this machine has npm and Node.js 26 or later.
+has_node() {
+	command -v npm >/dev/null && node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' 2>/dev/null
 }
 
 # unpack PACKAGE PATH takes one program out of a Debian package. Installing the package would start a
