@@ -18,7 +18,7 @@ const sharedLink = "The large calls of a burst share the link, and finish togeth
 // tradeoffs lists the only workloads that may be slower than on a release. None of their calls may fail.
 var tradeoffs = []tradeoff{
 	{
-		seeds: []uint64{285}, newest: "0.8.0", factor: 1.5,
+		seeds: []uint64{285, 340}, newest: "0.8.0", factor: 1.5,
 		reason: "Many watches with Config.At share a feed, which takes one more round trip to open. " +
 			"With a stream each, they would exceed the node's limit of streams.",
 	},
