@@ -52,7 +52,7 @@ func hookNodes(t *testing.T, w workload) *link.Network {
 		return node.Open(cfg)
 	}
 	latency := w.cluster.latency
-	network := link.NewNetwork(link.NetworkConfig{Seed: w.seed, Latency: latency, Jitter: latency * 2 / 5})
+	network := link.NewNetwork(link.NetworkConfig{Seed: w.jitterSeed(), Latency: latency, Jitter: latency * 2 / 5})
 	*listenHook = func(_, address string) (net.Listener, error) {
 		endpoint, err := network.Endpoint(address)
 		if err != nil {

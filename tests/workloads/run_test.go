@@ -21,8 +21,13 @@ import (
 
 var (
 	seedFlag   = flag.Uint64("seed", 1, "the seed of the workload")
+	repeatFlag = flag.Uint64("repeat", 0, "the number of this run of the workload, which selects the jitter of its links")
 	resultFlag = flag.String("result", "", "write the result to this `file`, as JSON")
 )
+
+// jitterSeed returns the seed of the links' random delays, which differs for each run of a workload. A burst that fits
+// into one message gets a single delay, and repeating that delay would not average it out.
+func (w workload) jitterSeed() uint64 { return w.seed + *repeatFlag<<32 }
 
 // result is the outcome of a workload, as compat reads it.
 type result struct {

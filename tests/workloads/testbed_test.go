@@ -39,7 +39,7 @@ func startTestbed(t *testing.T, w workload) *testbed {
 	} else {
 		hookMemTable(t)
 	}
-	b.Cluster = clienttest.Start(t, clienttest.Config{Nodes: spec.nodes, Latency: spec.latency, Seed: w.seed})
+	b.Cluster = clienttest.Start(t, clienttest.Config{Nodes: spec.nodes, Latency: spec.latency, Seed: w.jitterSeed()})
 	b.Create(clienttest.Keyspace{Name: keyspace, Mode: spec.mode, Groups: spec.groups, Replicas: spec.replicas, W: spec.w})
 	topology, err := b.Client().Topology(t.Context())
 	if err != nil {

@@ -108,7 +108,7 @@ type comparison struct {
 // check compares the builds on one workload, and prints any harm.
 func (c *comparison) check(ctx context.Context, seed uint64) error {
 	var before, after []outcome
-	for n := 0; needsAnotherRun(before, after); n++ {
+	for n := 0; ; n++ {
 		run, err := c.baseline.run(ctx, seed, n)
 		if err != nil {
 			return err
@@ -121,18 +121,23 @@ func (c *comparison) check(ctx context.Context, seed uint64) error {
 			}
 			after = append(after, run)
 		}
-	}
-	found := judgeRuns(before, after)
-	if found == slower {
-		factor := float64(meanLatency(after...)) / float64(meanLatency(before...))
-		if t, ok := findTradeoff(c.tradeoffs, seed, c.baseline.release, factor); ok {
-			fmt.Printf("accepted seed %d against %s, which takes %.2f times as long: %s\n", seed, c.baseline, factor, t.reason)
-			found = tradedOff
+		if found := c.judge(seed, before, after); found.isFinal(len(before)) {
+			c.counts[found]++
+			c.report(seed, found, before, after)
+			return nil
 		}
 	}
-	c.counts[found]++
-	c.report(seed, found, before, after)
-	return nil
+}
+
+// judge is judgeRuns, but allows a workload to be as slow as its tradeoff says.
+func (c *comparison) judge(seed uint64, before, after []outcome) verdict {
+	found := judgeRuns(before, after)
+	if found == slower {
+		if _, ok := findTradeoff(c.tradeoffs, seed, c.baseline.release, slowdown(before, after)); ok {
+			return tradedOff
+		}
+	}
+	return found
 }
 
 // report prints a line about a harmed workload, and with verbose the results of any workload.
@@ -144,6 +149,10 @@ func (c *comparison) report(seed uint64, found verdict, before, after []outcome)
 	case found == slower:
 		fmt.Printf("SLOWER seed %d against %s, mean latency %v instead of %v in %d runs: %s: %s\n", seed, c.baseline,
 			rounded(meanLatency(after...)), rounded(meanLatency(before...)), len(after), last.Workload, after[0].mostDelayed(last))
+	case found == tradedOff:
+		factor := slowdown(before, after)
+		t, _ := findTradeoff(c.tradeoffs, seed, c.baseline.release, factor)
+		fmt.Printf("accepted seed %d against %s, which takes %.2f times as long: %s\n", seed, c.baseline, factor, t.reason)
 	case last.Aborted != "":
 		fmt.Printf("skipped seed %d, because it aborts on %s: %s\n", seed, c.baseline, last.Aborted)
 	case c.verbose && found == demanding:
@@ -169,7 +178,7 @@ func (c *comparison) reportFailure(seed uint64, before, after []outcome) {
 	if !all(before, outcome.succeeded) {
 		fmt.Printf("\tcalls also fail on %s, but the node's limits require them to succeed\n", c.baseline)
 	}
-	if all(before, outcome.harmless) && isAlwaysSlower(before, after) {
+	if all(before, outcome.harmless) && isSlower(meanLatency(before...), meanLatency(after...)) {
 		fmt.Printf("\talso slower, mean latency %v instead of %v: %s\n",
 			rounded(meanLatency(after...)), rounded(meanLatency(before...)), after[0].mostDelayed(last))
 	}

@@ -117,7 +117,8 @@ func TestOnlySuspiciousWorkloadsAreRepeated(t *testing.T) {
 		"failing once":              {usual, slices.Concat(times(1, failingRun), usual[1:]), failing},
 		"failing on a repeat":       {usual, []outcome{slowRun, usualRun, usualRun, failingRun}, failing},
 		"slow once":                 {usual, slices.Concat(times(1, slowRun), usual[1:]), unharmed},
-		"always slow":               {usual, times(minRuns, slowRun), slower},
+		"always slow":               {times(maxRuns, usualRun), times(maxRuns, slowRun), slower},
+		"slow four times by chance": {times(16, usualRun), slices.Concat(times(4, slowRun), times(12, usualRun)), unharmed},
 		"slow in half of the runs":  {times(maxRuns, usualRun), times(maxRuns/2, slowRun, usualRun), slower},
 		"slow in the first runs":    {times(8, usualRun), slices.Concat(times(2, slowRun), times(6, usualRun)), unharmed},
 		"release is as slow later":  {slices.Concat(usual[:1], times(3, slowRun)), times(minRuns, slowRun), unharmed},
@@ -153,8 +154,8 @@ func TestTradeoffAcceptsOnlyWhatItNames(t *testing.T) {
 		"a failed call":      {1, newest, runOf(200*ms, 400*ms, 1), failing},
 	} {
 		compared := comparison{
-			baseline:  runnerWith(t, slices.Repeat([]outcome{usualRun}, minRuns)),
-			subject:   runnerWith(t, slices.Repeat([]outcome{c.after}, minRuns)),
+			baseline:  runnerWith(t, slices.Repeat([]outcome{usualRun}, maxRuns)),
+			subject:   runnerWith(t, slices.Repeat([]outcome{c.after}, maxRuns)),
 			tradeoffs: []tradeoff{{seeds: []uint64{c.seed}, newest: newest.number, factor: 2}},
 		}
 		compared.baseline.release = c.baseline

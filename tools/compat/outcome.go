@@ -63,33 +63,27 @@ func judgeRuns(before, after []outcome) verdict {
 // isSlower reports whether after is more than a quarter above before.
 func isSlower(before, after time.Duration) bool { return 4*after > 5*before }
 
-// Runs of one workload differ, because the order of goroutines does. A workload that seems harmed therefore runs at
-// least minRuns times on both builds, and at most maxRuns times.
+// slowdown returns the ratio of the mean latencies of after and before.
+func slowdown(before, after []outcome) float64 {
+	return float64(meanLatency(after...)) / float64(meanLatency(before...))
+}
+
+// Runs of one workload differ in the jitter of the links and in the order of goroutines. A workload that seems harmed
+// therefore runs at least minRuns times on both builds, and is slower only if it still is after maxRuns.
 const (
 	minRuns = 4
 	maxRuns = 20
 )
 
-// needsAnotherRun reports whether the runs so far are too few for a verdict.
-func needsAnotherRun(before, after []outcome) bool {
-	runs := len(before)
-	if runs == 0 {
-		return true
-	}
-	found := judgeRuns(before, after)
+// isFinal reports whether a verdict stands after a number of runs on each build.
+func (v verdict) isFinal(runs int) bool {
 	switch {
-	case found == demanding, found == unharmed && runs == 1:
-		return false
-	case runs < minRuns:
+	case v == demanding, v == unharmed && runs == 1:
 		return true
+	case v == slower:
+		return runs >= maxRuns
 	}
-	return found == slower && runs < maxRuns && !isAlwaysSlower(before, after)
-}
-
-// isAlwaysSlower reports whether even the fastest run of after is too slow, compared with the slowest of before.
-func isAlwaysSlower(before, after []outcome) bool {
-	byLatency := func(a, b outcome) int { return cmp.Compare(meanLatency(a), meanLatency(b)) }
-	return isSlower(meanLatency(slices.MaxFunc(before, byLatency)), meanLatency(slices.MinFunc(after, byLatency)))
+	return runs >= minRuns
 }
 
 func all[T any](list []T, holds func(T) bool) bool {

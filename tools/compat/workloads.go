@@ -88,7 +88,7 @@ func (w *workloadRunner) String() string {
 func (w *workloadRunner) run(ctx context.Context, seed uint64, n int) (outcome, error) {
 	file := filepath.Join(w.results, fmt.Sprintf("%d-%d.json", seed, n))
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-		aborted, err := w.execute(ctx, seed, file)
+		aborted, err := w.execute(ctx, seed, n, file)
 		if aborted != "" || err != nil {
 			return outcome{Aborted: aborted}, err
 		}
@@ -107,15 +107,16 @@ func (w *workloadRunner) run(ctx context.Context, seed uint64, n int) (outcome, 
 // abortReason matches the line in which a test binary says why it has failed.
 var abortReason = regexp.MustCompile(`(panic|fatal error|\w+\.go:\d+): .*`)
 
-// execute runs a workload in a process of its own, which writes the outcome to file. If the process fails, execute
-// returns the reason and creates no file.
-func (w *workloadRunner) execute(ctx context.Context, seed uint64, file string) (aborted string, err error) {
+// execute starts the nth run of a workload in a process of its own, which writes the outcome to file. If the process
+// fails, execute returns the reason and creates no file.
+func (w *workloadRunner) execute(ctx context.Context, seed uint64, n int, file string) (aborted string, err error) {
 	if err := w.compile(ctx); err != nil {
 		return "", err
 	}
 	partial := fmt.Sprintf("%s.%d", file, os.Getpid())
 	defer func() { _ = os.Remove(partial) }()
-	cmd := exec.CommandContext(ctx, w.program, "-test.run=^TestWorkload$", "-test.timeout=5m", fmt.Sprint("-seed=", seed), "-result="+partial)
+	cmd := exec.CommandContext(ctx, w.program, "-test.run=^TestWorkload$", "-test.timeout=5m",
+		fmt.Sprint("-seed=", seed), fmt.Sprint("-repeat=", n), "-result="+partial)
 	// With one processor, runs differ less. Both settings also save CPU time.
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400")
 	out, err := cmd.CombinedOutput()
