@@ -1,0 +1,12 @@
+package checks
+
+import (
+	"testing"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
+)
+
+func TestMain(m *testing.M) {
+	linktest.RelaxGC()
+	m.Run()
+}
