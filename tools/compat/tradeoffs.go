@@ -23,13 +23,9 @@ var tradeoffs = []tradeoff{
 			"With a stream each, they would exceed the node's limit of streams.",
 	},
 	{
-		seeds: []uint64{325, 1000193, 1000273, 1000386}, newest: "0.6.0", factor: 1.45,
+		seeds: []uint64{1000273, 1000386}, newest: "0.6.0", factor: 1.45,
 		reason: "A burst of puts arrives in several messages, and all but the first wait for a second sync. " +
 			"To wait for further messages would delay every lone write.",
-	},
-	{
-		seeds: []uint64{593}, newest: "0.6.0", factor: 1.5,
-		reason: "Single runs of either build take from 2.2 to 3.8 ms, so even the mean of 20 sometimes exceeds the limit.",
 	},
 	{
 		seeds: []uint64{754}, newest: "0.6.0", factor: 1.8,
