@@ -23,6 +23,11 @@ var tradeoffs = []tradeoff{
 			"With a stream each, they would exceed the node's limit of streams.",
 	},
 	{
+		seeds: []uint64{397, 449, 507, 515, 1000108, 1000140, 1000230, 1000327, 1000437}, newest: "0.8.0", factor: 1.8,
+		reason: "gRPC 1.86 starts no goroutine for a call, so its writer runs sooner and splits a burst of unary calls. " +
+			"A simulated link delays each part separately, which exaggerates the cost. To avoid it would mean keeping an old gRPC.",
+	},
+	{
 		seeds: []uint64{1000273, 1000386}, newest: "0.6.0", factor: 1.45,
 		reason: "A burst of puts arrives in several messages, and all but the first wait for a second sync. " +
 			"To wait for further messages would delay every lone write.",
