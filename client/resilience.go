@@ -14,7 +14,8 @@ type Resilience struct {
 	Backoff Backoff
 	// Budget limits the retries of all calls, as a share of the calls; 0.2 if zero, none if
 	// negative. A call without a retry left returns the error that it has. Attempts that no node
-	// received, and redirects to the leader, are not counted.
+	// received, and redirects to the leader, are not counted. Unless Budget is negative, a call whose
+	// session is rejected may ask each replica once.
 	Budget  float64
 	Breaker Breaker // of each node
 	// Bulkhead limits the calls in progress for each pair of node and keyspace.

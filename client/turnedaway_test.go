@@ -56,6 +56,61 @@ func TestThoseWhoAreTurnedAwayLeaveRetriesToOthers(t *testing.T) {
 	}
 }
 
+// rejectSessions makes all nodes reject causal reads, and sends enough of them to use up the retry budget. It returns
+// the number of requests that the last one took.
+func (w *cluster) rejectSessions(t *testing.T, c *client.Client) (requests int64) {
+	var counts []*atomic.Int64
+	w.each(func(n *node) { counts = append(counts, n.turning(store.Causal, store.SessionUnreachable)) })
+	for range 40 {
+		time.Sleep(10 * time.Millisecond)
+		_, err := c.Keyspace("ks").Get(t.Context(), "k", client.In(c.NewSession()), client.At(client.Causal))
+		wantCode(t, err, store.SessionUnreachable)
+		requests = 0
+		for _, count := range counts {
+			requests += count.Swap(0)
+		}
+	}
+	return requests
+}
+
+// In a partition, sessions that no replica can serve use up the retry budget. Other sessions must still be served.
+func TestSessionFindsItsReplicaWithoutRetryBudget(t *testing.T) {
+	for _, mode := range []store.Mode{store.CP, store.AP} {
+		for _, holder := range []string{"n1", "n2", "n3"} {
+			t.Run(mode.String()+" at "+holder, func(t *testing.T) {
+				world(t, mode, func(t *testing.T, w *cluster) {
+					c := w.open(func(cfg *client.Config) { cfg.Near = "n1" })
+					w.rejectSessions(t, c)
+					w.nodes[holder].turning(store.Bounded, store.TooStale) // it serves causal reads again
+					item, err := c.Keyspace("ks").Get(t.Context(), "k", client.In(c.NewSession()), client.At(client.Causal))
+					if err != nil || item.Proof.Node != holder {
+						t.Errorf("served by %q: %v", item.Proof.Node, err)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestRejectedSessionAsksEachReplicaOnceWithoutRetryBudget(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*client.Config)
+		want   int64
+	}{
+		"the smallest budget": {func(cfg *client.Config) { cfg.Resilience.Budget = 0.001 }, 3},
+		"no retries":          {func(cfg *client.Config) { cfg.Resilience.Budget = -1 }, 1},
+		"one attempt":         {func(cfg *client.Config) { cfg.Attempts = 1 }, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			world(t, store.CP, func(t *testing.T, w *cluster) {
+				if got := w.rejectSessions(t, w.open(c.change)); got != c.want {
+					t.Errorf("a read took %d requests, want %d", got, c.want)
+				}
+			})
+		})
+	}
+}
+
 // What the nearest node turns away another may serve: then calls of the kind begin there,
 // and come back to the nearest to see whether it has caught up.
 func TestCallsBeginWhereOthersWereServed(t *testing.T) {
