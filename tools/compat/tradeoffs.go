@@ -55,11 +55,6 @@ var tradeoffs = []tradeoff{
 		reason: "A burst of puts takes from 1.6 to 3.8 ms with either build, depending on how many syncs it spans. " +
 			"Since 0.8.0 it spans three more often.",
 	},
-	{
-		seeds: []uint64{1000101}, newest: "0.7.0", factor: 1.4,
-		reason: "A burst of puts takes from 2 to 4 ms with either build, and about a fifth longer on average since 0.8.0. " +
-			"So the mean of 20 runs sometimes exceeds the limit.",
-	},
 }
 
 // findTradeoff returns the tradeoff in list that allows a workload to be slower than on a release by a factor.
