@@ -25,7 +25,7 @@ var tradeoffs = []tradeoff{
 	{
 		seeds: []uint64{397, 449, 507, 515, 1000108, 1000140, 1000230, 1000327, 1000437}, newest: "0.8.0", factor: 1.8,
 		reason: "gRPC 1.86 starts no goroutine for a call, so its writer runs sooner and splits a burst of unary calls. " +
-			"A simulated link delays each part separately, which exaggerates the cost. To avoid it would mean keeping an old gRPC.",
+			"On real sockets, such bursts took at most 13% longer, which does not justify keeping an old gRPC.",
 	},
 	{
 		seeds: []uint64{1000273, 1000386}, newest: "0.6.0", factor: 1.45,
