@@ -81,7 +81,7 @@ func TestSessionFindsItsReplicaWithoutRetryBudget(t *testing.T) {
 				world(t, mode, func(t *testing.T, w *cluster) {
 					c := w.open(func(cfg *client.Config) { cfg.Near = "n1" })
 					w.rejectSessions(t, c)
-					w.nodes[holder].turning(store.Bounded, store.TooStale) // it serves causal reads again
+					w.nodes[holder].turning(store.Bounded, store.TooStale) // rejects only bounded reads, so it serves the causal one
 					item, err := c.Keyspace("ks").Get(t.Context(), "k", client.In(c.NewSession()), client.At(client.Causal))
 					if err != nil || item.Proof.Node != holder {
 						t.Errorf("served by %q: %v", item.Proof.Node, err)
