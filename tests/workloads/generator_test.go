@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -41,6 +42,20 @@ func TestStreamsStartAtLeastFiveSecondsAfterAnIncident(t *testing.T) {
 		for _, seed := range []uint64{n, firstBurstSeed + n} {
 			if i := draw(seed).incident; i.kind != "" && i.rest < 5*time.Second {
 				t.Errorf("seed %d has a rest of %v", seed, i.rest)
+			}
+		}
+	}
+}
+
+// Otherwise early calls could end before the last one starts, and a burst would not reach the node's limits.
+func TestAllCallsOfABurstStartWithinOneTrip(t *testing.T) {
+	for n := range uint64(1000) {
+		for _, seed := range []uint64{n, firstBurstSeed + n} {
+			w := draw(seed)
+			for _, s := range slices.Concat(w.streams, w.incident.burst) {
+				if span := time.Duration(s.workers) * leastInterval; s.interval == 0 && span > w.cluster.latency {
+					t.Errorf("seed %d needs %v to start %s", seed, span, w.describe(s))
+				}
 			}
 		}
 	}

@@ -222,12 +222,17 @@ func (c caller) run(ctx context.Context, random *rand.Rand) streamResult {
 	return measured
 }
 
+// leastInterval separates workers that start "at once". Work takes no virtual time, so at a single instant the order of
+// goroutines would decide how many calls share a sync. A burst still starts before its first call can end.
+const leastInterval = 10 * time.Nanosecond
+
 // drawInterval returns the time until the next worker starts.
 func (s stream) drawInterval(random *rand.Rand) time.Duration {
+	interval := s.interval
 	if s.poisson {
-		return time.Duration(random.ExpFloat64() * float64(s.interval))
+		interval = time.Duration(random.ExpFloat64() * float64(interval))
 	}
-	return s.interval
+	return max(interval, leastInterval)
 }
 
 // runIncident injects the fault of the incident, and makes its calls. It returns when both have ended. Only a burst

@@ -23,16 +23,6 @@ var tradeoffs = []tradeoff{
 			"With a stream each, they would exceed the node's limit of streams.",
 	},
 	{
-		seeds: []uint64{397, 449, 507, 515, 1000108, 1000140, 1000230, 1000327, 1000437}, newest: "0.8.0", factor: 1.8,
-		reason: "gRPC 1.86 starts no goroutine for a call, so its writer runs sooner and splits a burst of unary calls. " +
-			"On real sockets, such bursts took at most 13% longer, which does not justify keeping an old gRPC.",
-	},
-	{
-		seeds: []uint64{1000273, 1000386}, newest: "0.6.0", factor: 1.45,
-		reason: "A burst of puts arrives in several messages, and all but the first wait for a second sync. " +
-			"To wait for further messages would delay every lone write.",
-	},
-	{
 		seeds: []uint64{754}, newest: "0.6.0", factor: 1.8,
 		reason: "After a second, the client moves to an equally near node, where its session waits once for replication. " +
 			"Otherwise all clients of one seed would stay at that node.",
@@ -49,11 +39,6 @@ var tradeoffs = []tradeoff{
 	{
 		seeds: []uint64{1000082, 1000168, 1000232, 1000305, 1000308, 1000401, 1000464}, newest: "0.6.0", factor: 1.5,
 		reason: sharedLink,
-	},
-	{
-		seeds: []uint64{1000065}, newest: "0.7.0", factor: 1.6,
-		reason: "A burst of puts takes from 1.6 to 3.8 ms with either build, depending on how many syncs it spans. " +
-			"Since 0.8.0 it spans three more often.",
 	},
 }
 
