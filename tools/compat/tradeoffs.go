@@ -28,7 +28,7 @@ var tradeoffs = []tradeoff{
 			"Otherwise all clients of one seed would stay at that node.",
 	},
 	{
-		seeds: []uint64{807}, newest: "0.7.0", factor: 1.4,
+		seeds: []uint64{507, 807}, newest: "0.7.0", factor: 1.4,
 		reason: "An append of over 64 KiB moves to a connection of its own, so small writes wait for that dial. " +
 			"On a narrow link, the shared connection would hold up other groups.",
 	},
@@ -37,7 +37,7 @@ var tradeoffs = []tradeoff{
 		reason: sharedLink,
 	},
 	{
-		seeds: []uint64{1000082, 1000168, 1000232, 1000305, 1000308, 1000401, 1000464}, newest: "0.6.0", factor: 1.5,
+		seeds: []uint64{1000232, 1000305}, newest: "0.6.0", factor: 1.5,
 		reason: sharedLink,
 	},
 }
