@@ -113,6 +113,28 @@ func TestLoadBelowCapacityIsNotRejected(t *testing.T) {
 	}
 }
 
+// Writes that moved between nodes would change the capacity, and their gate could notice the overload too late.
+func TestLargeWritesOnFullLinksStayAtTheirNode(t *testing.T) {
+	linktest.Large(t)
+	for _, w := range []store.W{store.WLocal, store.WMajority, store.WAll} {
+		t.Run(w.String(), func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
+				l := startLoaded(t, loadCase{call: "put", bottleneck: "links", size: 100_000, clients: 1, capacity: 10, mode: store.AP, w: w}, 0)
+				l.asked.Clear()
+				l.offer(1.3, 4*time.Second)
+				l.calls.Wait()
+				var nodes []any
+				for node := range l.asked.Range {
+					nodes = append(nodes, node)
+				}
+				if len(nodes) != 1 {
+					t.Errorf("the writes went to %v", nodes)
+				}
+			})
+		})
+	}
+}
+
 func TestLoadNearCapacityRecoversFromAnOutage(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		l := startLoaded(t, loadCase{call: "put", bottleneck: "uplink", size: 100_000, clients: 1, capacity: 10}, 0)
@@ -178,6 +200,7 @@ type loaded struct {
 
 	calls               sync.WaitGroup
 	attempts, succeeded atomic.Int64
+	asked               sync.Map // its keys are the nodes of the attempts
 }
 
 const loadKeys = 24
@@ -230,6 +253,7 @@ func startLoaded(t *testing.T, c loadCase, timeout time.Duration) *loaded {
 		cfg.Observe.Attempt = func(e client.AttemptEvent) {
 			if e.Op != store.KeepAlive.String() {
 				l.attempts.Add(1)
+				l.asked.Store(e.Node, true)
 			}
 		}
 		loader, err := client.Open(ctx, cfg)

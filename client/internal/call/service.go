@@ -148,17 +148,19 @@ func (k *Call) serviceTime(took time.Duration) time.Duration {
 		return 0
 	}
 	var proof *store.Proof
-	var bulk bool
 	switch answer := k.Response.(type) {
 	case *protocol.WriteAnswer:
-		proof, bulk = &answer.Proof, k.Work.Class == admission.LargeWrite
+		if k.Work.Class == admission.LargeWrite { // its wait for other replicas is a transfer too
+			return min(took, k.Wait.RoundTrip)
+		}
+		proof = &answer.Proof
 	case *protocol.ReadAnswer:
-		proof, bulk = &answer.Proof, k.Name != "get" || admission.SizeOf(&answer.Page) > admission.Small
+		proof = &answer.Proof
+		if k.Name != "get" || admission.SizeOf(&answer.Page) > admission.Small {
+			took = min(took, k.Wait.RoundTrip+proof.Waited) // the rest depends on this client's transfers
+		}
 	default:
 		return took
-	}
-	if bulk { // the rest depends on the amount of data, and on the other transfers of this client
-		took = min(took, k.Wait.RoundTrip+proof.Waited)
 	}
 	switch {
 	case proof.Waited == 0:
