@@ -113,7 +113,7 @@ title: A stale read
 description: n3 misses a write.
 remember: A cut node can be stale.
 cluster: {nodes: 3, keyspaces: [{name: notes, mode: ap, conflict: lww}]}
-steady-state-hypothesis: {title: all is well, probes: [{ready: {}, tolerance: true}]}
+steady-state-hypothesis: {title: all is well, probes: [{ready: {within: 30s}, tolerance: true}]}
 method:
   - {name: secret name, put: {at: n1, key: notes/plan, value: old, w: all, client: Ada, timeout: 30s}, background: true}
   - await: {activity: secret name, within: 30s}
@@ -124,6 +124,7 @@ method:
     tolerance: {value: old}
   - {check: {model: linearizable}, tolerance: {violated: true}}
   - check: {claims: [linearizable]}
+  - {say: The cable is repaired., heal: {}}
 rollbacks: [heal]
 `
 
@@ -148,6 +149,10 @@ Answer: old. n3 is cut off.
 
 Checker: Not linearizable. Bob began after Ada had written “new”, and got “old”. Checked: 3
 calls on notes/plan (ap), with eventual reads.
+
+The cable is repaired.
+
+  - The network is healed.
 
 ✓ The run went as planned: 2 assertions held, and it showed 1 anomaly.
 
