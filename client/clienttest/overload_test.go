@@ -36,7 +36,7 @@ var bottlenecks = map[string]bottleneck{
 }
 
 // loadCase is a kind of call at a bottleneck. capacity is how many of them pass it in a second. On a slow disk,
-// that is the rate of 192 concurrent writes.
+// it is measured, and depends on the client's limit of concurrent writes.
 type loadCase struct {
 	call, bottleneck        string
 	size, clients, capacity int
@@ -52,7 +52,7 @@ type loadCase struct {
 var loadCases = []loadCase{
 	{call: "put", bottleneck: "links", size: 4000, clients: 20, capacity: 250, quick: 2},
 	{call: "put", bottleneck: "links", size: 200_000, clients: 10, capacity: 5, quick: 5},
-	{call: "put", bottleneck: "disk", size: 16, clients: 1, capacity: 900, quick: 2},
+	{call: "put", bottleneck: "disk", size: 16, clients: 1, capacity: 3300, quick: 2},
 	{call: "put", bottleneck: "uplink", size: 100_000, clients: 1, capacity: 10},
 	{call: "put", bottleneck: "uplink", size: 2000, clients: 1, capacity: 480},
 	{call: "put", bottleneck: "uplink", size: 100_000, clients: 1, capacity: 10, groups: 6, quick: 10},
@@ -67,7 +67,7 @@ var loadCases = []loadCase{
 	{call: "txn-get", bottleneck: "downlink", size: 100_000, clients: 1, capacity: 10},
 	{call: "scan", bottleneck: "downlink", size: 10_000, clients: 1, capacity: 10},
 	{call: "put", bottleneck: "uplink", size: 100_000, clients: 1, capacity: 10, mode: store.AP},
-	{call: "put", bottleneck: "disk", size: 16, clients: 1, capacity: 690, mode: store.AP},
+	{call: "put", bottleneck: "disk", size: 16, clients: 1, capacity: 1700, mode: store.AP},
 	{call: "put", bottleneck: "links", size: 100_000, clients: 1, capacity: 10, mode: store.AP, w: store.WMajority, quick: 2},
 	{call: "put", bottleneck: "links", size: 4000, clients: 10, capacity: 240, mode: store.AP, w: store.WMajority, at: "n2"},
 	{call: "put", bottleneck: "disk", size: 16, clients: 1, capacity: 240, mode: store.AP, w: store.WMajority},
