@@ -8,7 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
@@ -135,11 +138,14 @@ func TestHandoverKeepsNodesReadyAndALostMajorityDoesNot(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		s := newSite(3, link.NewNetwork(link.NetworkConfig{Latency: 5 * time.Millisecond}))
 		defer s.stop(t)
+		pace := new(engine.Pace)
+		s.disks["n1"] = engine.Slow(vfs.NewCrashableMem(), pace)
 		nodes := []*node.Node{s.run(t, "n1", "n1"), s.run(t, "n2", "n2", "n1"), s.run(t, "n3", "n3", "n1")}
 		for _, n := range nodes {
 			<-n.Ready()
 		}
-		time.Sleep(5 * time.Second) // until all nodes vote
+		time.Sleep(5 * time.Second)     // until all nodes vote
+		pace.Set(10 * time.Millisecond) // so that the test sees the old leader while it stores the new term
 		drained := make(chan error, 1)
 		go func() {
 			_, err := nodes[0].Admin().Drain(t.Context(), &kvpb.DrainRequest{})

@@ -383,6 +383,7 @@ type Figures struct {
 	Last, Commit          uint64        // indexes in the log
 	Heard                 time.Duration // time since a follower last heard from its leader
 	Followed              bool          // Heard is known
+	Leads                 bool          // the member is the leader
 }
 
 // Figures returns the member's current figures. It is cheap and never blocks.
@@ -390,7 +391,8 @@ func (g *Group) Figures() Figures {
 	f := Figures{Rounds: g.rounds.count.Load(), Reads: g.rounds.reads.Load(), Failed: g.rounds.failed.Load()}
 	if ra := g.inst.raft.Load(); ra != nil {
 		f.Last, f.Commit = ra.LastIndex(), ra.CommitIndex()
-		if at := ra.LastContact(); ra.State() != raft.Leader && !at.IsZero() {
+		f.Leads = ra.State() == raft.Leader
+		if at := g.inst.lastContact(ra); !f.Leads && !at.IsZero() {
 			f.Heard, f.Followed = min(time.Since(at), g.timers.leaderSilence()), true
 		}
 	}

@@ -34,6 +34,8 @@ type instance struct {
 
 	// The terms in which the member last became a candidate, and was last told to campaign.
 	candidateIn, transferIn atomic.Uint64
+	// ledAt is when the member last began or ceased to lead, or nil.
+	ledAt atomic.Pointer[time.Time]
 }
 
 func newInstance(group store.GroupID, node string) *instance {

@@ -19,12 +19,25 @@ func (in *instance) observe(ra *raft.Raft) (<-chan raft.Observation, func()) {
 		}
 		switch o.Data.(type) {
 		case raft.LeaderObservation, raft.RaftState:
+			if ra.State() == raft.Leader { // a leader that steps down forgets its leader before it changes its state
+				in.ledAt.Store(new(time.Now()))
+			}
 			return true
 		}
 		return false
 	})
 	ra.RegisterObserver(observer)
 	return observations, func() { ra.DeregisterObserver(observer) }
+}
+
+// lastContact returns when a member that does not lead has last heard from a leader, or was one itself. Raft counts
+// the second case too, but only after it has stored the new term and its vote.
+func (in *instance) lastContact(ra *raft.Raft) time.Time {
+	at := ra.LastContact()
+	if led := in.ledAt.Load(); led != nil && led.After(at) {
+		return *led
+	}
+	return at
 }
 
 // AwaitsPreVotes reports whether the member in status s is a candidate that has not begun a term of its own.

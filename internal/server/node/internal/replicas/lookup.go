@@ -129,8 +129,8 @@ func (g State) inHandover(r Replica) bool {
 	if !ok || !g.Status.Ready || g.stuck != "" || g.Status.Leader != "" {
 		return false
 	}
-	f := replica.Figures()
-	return f.Followed && f.Heard < handoverTime
+	f := replica.Figures() // newer than the status, so the replica may have been elected meanwhile
+	return f.Leads || (f.Followed && f.Heard < handoverTime)
 }
 
 // Behind returns why a starting node must wait for the replica to catch up, or "". For since, see ap.Replica.Behind.
