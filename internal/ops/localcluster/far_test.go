@@ -125,7 +125,8 @@ func TestClientsOfOneSeedSpread(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := far(t, "ap", map[string]time.Duration{"n1": time.Millisecond, "n2": time.Millisecond, "n3": time.Millisecond})
 		at := make(map[string]int)
-		for range 20 {
+		const clients = 60 // they all miss a node by chance once in 10^10 runs
+		for range clients {
 			ks, _ := seeded(t, c, "n1")
 			for range 3 { // at the second it looks around
 				item, err := ks.Get(within(t, 10*time.Second), "k")
@@ -138,7 +139,7 @@ func TestClientsOfOneSeedSpread(t *testing.T) {
 			}
 		}
 		if len(at) != 2 {
-			t.Errorf("20 clients of n1 have read elsewhere only at %v", at)
+			t.Errorf("%d clients of n1 have read elsewhere only at %v", clients, at)
 		}
 	})
 }
