@@ -125,7 +125,7 @@ func TestClientsOfOneSeedSpread(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := far(t, "ap", map[string]time.Duration{"n1": time.Millisecond, "n2": time.Millisecond, "n3": time.Millisecond})
 		at := make(map[string]int)
-		const clients = 60 // they all miss a node by chance once in 10^10 runs
+		const clients = 60 // so the chance that no client chooses n2, or none n3, is below 1e-10
 		for range clients {
 			ks, _ := seeded(t, c, "n1")
 			for range 3 { // at the second it looks around
