@@ -441,14 +441,17 @@ func TestOwnSessionGivesUpItsOrderInTime(t *testing.T) {
 	})
 }
 
-// The sessions of both sides of a partition use one client, and a third kind has writes that no node can reach.
+// The sessions of both sides of a partition use one client, and a third kind has writes that no node can reach. The
+// visitor's replica can serve a quarter of the calls that the nearest one rejects, so it must stay promising.
 func TestEachAPSessionIsServedWhereItsWritesAre(t *testing.T) {
 	withWebApp(t, apApp, 0, func(a *webApp) {
 		a.Cut("n1|n2|n3")
 		local, visitor, lost := a.writeAt(a.near), a.writeAt(a.others[0]), a.writeAt(a.others[1])
 		a.Kill(a.others[1])
+		tokens := []string{local, visitor, lost, lost, local, lost}
+		var calls atomic.Int64
 		results := a.serve(40, gracePeriod, 5*time.Second, func(ctx context.Context) callResults {
-			switch token := []string{local, local, visitor, lost}[rand.N(4)]; token {
+			switch token := tokens[int(calls.Add(1))%len(tokens)]; token {
 			case lost:
 				timedGet(ctx, a.user(token), "k", causal)
 				return nil

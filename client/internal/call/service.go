@@ -37,9 +37,16 @@ type serviceState struct {
 	choice    route.Choice
 	// nearest is the node at which the call would begin without estimates. It is "" if the session has chosen one.
 	nearest string
-	// rejectedAt has the nodes whose rejections count as failures once another node has served the call. Until then
-	// the session or the bound may be at fault.
-	rejectedAt []string
+	// rejections has the first rejection of each node.
+	rejections []rejection
+}
+
+// rejection records that a node could not serve the session or the bound of a call.
+type rejection struct {
+	node string
+	// counts is set if it counts as a failure once another node has served the call. Until then the session or the
+	// bound may be at fault.
+	counts bool
 }
 
 // hasChoice reports whether several nodes may serve the call equally well. A later page belongs to one node, and a
@@ -105,10 +112,10 @@ func (k *Call) noteServed(took time.Duration) {
 	if !k.estimated {
 		return
 	}
-	for _, node := range k.rejectedAt {
-		if node != k.Node {
-			k.service.Note(node, estimate.Outcome{Took: failureTime}, k.ended)
-			k.renewReports(node, k.Node)
+	for _, r := range k.rejections {
+		if r.counts && r.node != k.Node {
+			k.service.Note(r.node, estimate.Outcome{Took: failureTime}, k.ended)
+			k.renewReports(r.node, k.Node)
 		}
 	}
 	took = max(k.serviceTime(took-k.setup), 1) // in virtual time it may be nothing
@@ -184,16 +191,23 @@ func (k *Call) noteFailed(err *store.Error, took time.Duration) {
 	case err.Reason == storeerr.SlowDisk:
 		k.service.NoteStillSlow(k.Node, k.choice.Limit+failureTime, k.ended)
 	case refusesLevel(err), k.rejectedQuickly(err):
-		k.service.Note(k.Node, estimate.Outcome{Served: false}, k.ended)
-		if k.rejectionCounts(err) {
-			k.rejectedAt = append(k.rejectedAt, k.Node)
-		}
+		k.noteRejected(err)
 	case k.blamesNode(err, took):
 		lost := k.Changes() && (k.Reach == transport.Unanswered || err.MaybeApplied())
 		// A prompt error must exceed the tolerance of any node that serves, which is about twice its time.
 		penalty := max(failureTime, 3*k.service.SlowestServed(k.ended))
 		k.service.Note(k.Node, estimate.Outcome{Failed: true, Lost: lost, Took: took + penalty}, k.ended)
 	}
+}
+
+// noteRejected records a rejection, unless the node has rejected the call before. A call that no replica can serve
+// asks each of them in every round, and would otherwise outweigh the calls that they do serve.
+func (k *Call) noteRejected(err *store.Error) {
+	if slices.ContainsFunc(k.rejections, func(r rejection) bool { return r.node == k.Node }) {
+		return
+	}
+	k.rejections = append(k.rejections, rejection{node: k.Node, counts: k.rejectionCounts(err)})
+	k.service.Note(k.Node, estimate.Outcome{Served: false}, k.ended)
 }
 
 // rejectionCounts reports whether a rejection counts against the node, if another one then serves the call. A write
