@@ -106,6 +106,7 @@ func runnerWith(t *testing.T, runs []outcome) *workloadRunner {
 func TestOnlySuspiciousWorkloadsAreRepeated(t *testing.T) {
 	times := func(n int, runs ...outcome) []outcome { return slices.Repeat(runs, n) }
 	usual := times(minRuns, usualRun)
+	outlier := runOf(500*ms, 900*ms, 0)
 	for name, c := range map[string]struct {
 		before, after []outcome
 		want          verdict
@@ -119,6 +120,8 @@ func TestOnlySuspiciousWorkloadsAreRepeated(t *testing.T) {
 		"slow once":                 {usual, slices.Concat(times(1, slowRun), usual[1:]), unharmed},
 		"always slow":               {times(maxRuns, usualRun), times(maxRuns, slowRun), slower},
 		"slow four times by chance": {times(16, usualRun), slices.Concat(times(4, slowRun), times(12, usualRun)), unharmed},
+		"two early outliers":        {times(32, usualRun), slices.Concat(times(2, outlier), times(30, usualRun)), unharmed},
+		"an outlier in ten runs":    {times(maxRuns, usualRun), times(maxRuns/10, slices.Concat(times(1, outlier), times(9, usualRun))...), slower},
 		"slow in half of the runs":  {times(maxRuns, usualRun), times(maxRuns/2, slowRun, usualRun), slower},
 		"slow in the first runs":    {times(8, usualRun), slices.Concat(times(2, slowRun), times(6, usualRun)), unharmed},
 		"release is as slow later":  {slices.Concat(usual[:1], times(3, slowRun)), times(minRuns, slowRun), unharmed},

@@ -69,10 +69,11 @@ func slowdown(before, after []outcome) float64 {
 }
 
 // Runs of one workload differ in the jitter of the links and in the order of goroutines. A workload that seems harmed
-// therefore runs at least minRuns times on both builds, and is slower only if it still is after maxRuns.
+// therefore runs at least minRuns times on both builds, and is slower only if it still is after maxRuns. That must
+// be enough for a workload that is several times slower in a few of its runs, on every build.
 const (
 	minRuns = 4
-	maxRuns = 20
+	maxRuns = 100
 )
 
 // isFinal reports whether a verdict stands after a number of runs on each build.
