@@ -44,8 +44,8 @@ type serviceState struct {
 // rejection records that a node could not serve the session or the bound of a call.
 type rejection struct {
 	node string
-	// counts is set if it counts as a failure once another node has served the call. Until then the session or the
-	// bound may be at fault.
+	// counts is set if the rejection becomes a failure of the node when another node serves the call. Until then the
+	// session or the bound may be at fault.
 	counts bool
 }
 
