@@ -69,8 +69,8 @@ func slowdown(before, after []outcome) float64 {
 }
 
 // Runs of one workload differ in the jitter of the links and in the order of goroutines. A workload that seems harmed
-// therefore runs at least minRuns times on both builds, and is slower only if it still is after maxRuns. That must
-// be enough for a workload that is several times slower in a few of its runs, on every build.
+// therefore runs at least minRuns times on both builds, and is slower only if it still is after maxRuns. Some
+// workloads have rare slow runs on every build, and maxRuns must be large enough to average those out.
 const (
 	minRuns = 4
 	maxRuns = 100
