@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -460,6 +461,70 @@ func TestEachAPSessionIsServedWhereItsWritesAre(t *testing.T) {
 			}
 		})
 		a.wantServed(results, 100*time.Millisecond)
+	})
+}
+
+// After a session that neither replica can serve, no replica is promising. A write must still ask both, whoever routes it.
+func TestAPWriteAsksEachReplicaForItsSession(t *testing.T) {
+	withWebApp(t, Keyspace{Mode: store.AP, Replicas: 2}, 20*time.Millisecond, func(a *webApp) {
+		app, _ := a.nodes.Topology(a.near).Keyspace("app")
+		members := app.Members(0)
+		outsider := shard.Without(a.Nodes(), members)[0]
+		a.Cut(members[0] + "->" + members[1])
+		a.Cut(members[1] + "->" + members[0])
+		tokens := []string{a.writeAt(members[0]), a.writeAt(members[1])}
+		time.Sleep(gracePeriod)
+
+		for router, c := range map[string]*client.Client{"the application": a.client, "a node without a replica": a.At(outsider)} {
+			put := func(tokens ...string) (client.Result, error) {
+				session := c.NewSession()
+				for _, token := range tokens {
+					a.must(session.Join(token))
+				}
+				return c.Keyspace("app").Put(a.t.Context(), "k", nil, client.In(session))
+			}
+			for i, member := range members {
+				for range 5 {
+					if _, err := put(tokens...); store.AsError(err).Code != store.SessionUnreachable {
+						a.t.Errorf("routed by %s, the write of a session of both sides returned %v", router, err)
+					}
+				}
+				if r, err := put(tokens[i]); err != nil || r.Proof.Node != member {
+					a.t.Errorf("routed by %s, the write of a session of %s was served by %q: %v", router, member, r.Proof.Node, err)
+				}
+			}
+		}
+	})
+}
+
+// A node that has left a replica to ask the others must return in time, because the session's write may just be late.
+func TestForwardedAPWriteWaitsForALateWrite(t *testing.T) {
+	const late = 700 * time.Millisecond
+	linktest.Bubble(t, func(t *testing.T) {
+		c := start(t, Config{Nodes: 4}, kvnodeElection)
+		c.Create(Keyspace{Name: "app", Mode: store.AP, Replicas: 3})
+		app, _ := c.nodes.Topology("n1").Keyspace("app")
+		members := app.Members(0)
+		outsider := shard.Without(c.Nodes(), members)[0]
+		c.Slow(members[0]+"->"+members[1], late)
+		c.Slow(members[0]+"->"+members[2], late)
+		c.Cut(outsider + "->" + members[0])
+		author, entry := c.At(members[0]).Keyspace("app"), c.At(outsider).Keyspace("app")
+
+		writeTwice := func(reachable string) {
+			time.Sleep(gracePeriod)
+			for timeout := time.Second; timeout <= 2*time.Second; timeout += 100 * time.Millisecond {
+				session := client.In(c.Client().NewSession())
+				_, err := author.Put(t.Context(), "k", nil, session)
+				c.must(err)
+				if _, err := entry.Put(t.Context(), "k", nil, session, client.WithTimeout(timeout)); err != nil {
+					t.Errorf("with %s reachable and a timeout of %v: %v", reachable, timeout, err)
+				}
+			}
+		}
+		writeTwice("two replicas")
+		c.Cut(outsider + "->" + members[2])
+		writeTwice("one replica")
 	})
 }
 

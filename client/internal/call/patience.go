@@ -23,6 +23,10 @@ import (
 // The quick round costs no attempts and no retry budget. It stays rare in an outage, because a replica that mostly
 // rejects calls is not promising. If it fails, the first round follows.
 
+// timeToReturn is what an ap write needs to ask all replicas, and then the first one again. The waits of the round take
+// up to half of it, and pings of silent replicas half of the rest.
+const timeToReturn = 4 * minWait
+
 // quickRound is the state of a call's quick round.
 type quickRound uint8
 
@@ -72,18 +76,36 @@ func shorter(a, b time.Duration) time.Duration {
 	return min(a, b)
 }
 
-// waitsBriefly reports whether the attempt is an ap write from outside the cluster in its first round, and has no other
-// limit. The session may have used the other side of a partition.
+// waitsBriefly reports whether the attempt is an ap write in its first round, and has no other limit. The session may
+// have used the other side of a partition.
 func (k *Call) waitsBriefly() bool {
-	return k.Kind.repeats == atSameNode && k.SessionWait == 0 && k.Caller.Local == nil && !k.clock.End.IsZero() &&
+	if k.Caller.Local != nil && !k.nodeMayLeave() {
+		return false
+	}
+	return k.Kind.repeats == atSameNode && k.SessionWait == 0 && !k.clock.End.IsZero() &&
 		k.route.rounds == 1 && len(k.route.nodes) > 1 && k.Caller.Attempts > 1 && k.clock.Left > 2*minWait
+}
+
+// nodeMayLeave reports whether the client inside a node may stop waiting at the replica of the attempt. It need not
+// leave its own replica, which gets the writes of all others that the node reaches.
+func (k *Call) nodeMayLeave() bool {
+	return !k.Caller.isLocal(k.Node) && k.route.timeLeft > timeToReturn
 }
 
 // canMove reports whether the call may try another node after a quick attempt. A write needs enough time, because a
 // late attempt would turn the rejection into an unknown outcome.
 func (k *Call) canMove() bool {
-	inTime := !k.Changes() || k.clock.Left > 2*minWait || k.clock.Left > minWait+k.writePatience()
-	return k.Caller.Attempts > 1 && k.Caller.Retries && !k.Hedge && inTime
+	return k.Caller.Attempts > 1 && k.Caller.Retries && !k.Hedge && (!k.Changes() || k.hasTimeToMove())
+}
+
+// hasTimeToMove reports whether a write has time for another attempt after a quick one. It has if waitsBriefly shortens
+// its waits. Otherwise a node also allows for a second quick attempt, because it must be able to return.
+func (k *Call) hasTimeToMove() bool {
+	left := k.clock.Left
+	if k.Caller.Local != nil {
+		return left > timeToReturn || left > minWait+2*k.writePatience()
+	}
+	return left > 2*minWait || left > minWait+k.writePatience()
 }
 
 // writePatience returns the wait of a quick write. The node may have to ask others about the writes in other groups.
