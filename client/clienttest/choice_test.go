@@ -511,7 +511,7 @@ func TestForwardedAPWriteWaitsForALateWrite(t *testing.T) {
 		c.Cut(outsider + "->" + members[0])
 		author, entry := c.At(members[0]).Keyspace("app"), c.At(outsider).Keyspace("app")
 
-		writeTwice := func(reachable string) {
+		tryEachTimeout := func(reachable string) {
 			time.Sleep(gracePeriod)
 			for timeout := time.Second; timeout <= 2*time.Second; timeout += 100 * time.Millisecond {
 				session := client.In(c.Client().NewSession())
@@ -522,9 +522,9 @@ func TestForwardedAPWriteWaitsForALateWrite(t *testing.T) {
 				}
 			}
 		}
-		writeTwice("two replicas")
+		tryEachTimeout("two replicas")
 		c.Cut(outsider + "->" + members[2])
-		writeTwice("one replica")
+		tryEachTimeout("one replica")
 	})
 }
 

@@ -79,16 +79,16 @@ func shorter(a, b time.Duration) time.Duration {
 // waitsBriefly reports whether the attempt is an ap write in its first round, and has no other limit. The session may
 // have used the other side of a partition.
 func (k *Call) waitsBriefly() bool {
-	if k.Caller.Local != nil && !k.nodeMayLeave() {
+	if k.Caller.Local != nil && !k.nodeMayStopWaiting() {
 		return false
 	}
 	return k.Kind.repeats == atSameNode && k.SessionWait == 0 && !k.clock.End.IsZero() &&
 		k.route.rounds == 1 && len(k.route.nodes) > 1 && k.Caller.Attempts > 1 && k.clock.Left > 2*minWait
 }
 
-// nodeMayLeave reports whether the client inside a node may stop waiting at the replica of the attempt. It need not
-// leave its own replica, which gets the writes of all others that the node reaches.
-func (k *Call) nodeMayLeave() bool {
+// nodeMayStopWaiting reports whether the client inside a node may stop waiting at the replica of the attempt. It need
+// not leave its own replica, which gets the writes of all others that the node reaches.
+func (k *Call) nodeMayStopWaiting() bool {
 	return !k.Caller.isLocal(k.Node) && k.route.timeLeft > timeToReturn
 }
 
