@@ -42,8 +42,8 @@ func TestRightsApplyToPrefixesAndWholeRanges(t *testing.T) {
 			t.Errorf("%s: %s lacks %q, want %q", c.what, c.user, got, c.missing)
 		}
 	}
-	if n := table.Administrators(); n != 1 {
-		t.Errorf("%d administrators", n)
+	if !table.HasAdministrator() || table.WithUsers(map[string]*User{"root": nil}).HasAdministrator() {
+		t.Error("root is not the only administrator")
 	}
 }
 

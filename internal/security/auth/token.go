@@ -41,7 +41,8 @@ func ClaimOf(secret string) *Claim {
 
 // Valid reports whether the user has the token.
 func (t *Table) Valid(c *Claim) (valid bool) {
-	for _, known := range t.users[c.User].Tokens {
+	u, _ := t.User(c.User)
+	for _, known := range u.Tokens {
 		valid = subtle.ConstantTimeCompare(known.Hash[:], c.hash[:]) == 1 || valid
 	}
 	return valid

@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"time"
 
@@ -41,14 +40,15 @@ func (a backupServer) BeginBackup(ctx context.Context, _ *kvpb.BeginBackupReques
 	if !a.cfg.Catalog.Sync(ctx) {
 		return nil, a.noCatalog()
 	}
-	resp := &kvpb.BeginBackupResponse{Manifest: a.cfg.Catalog.Manifest()}
+	manifest, err := a.cfg.Catalog.Manifest(protocol.MaxMessage)
+	if err != nil {
+		return nil, err
+	}
+	resp := &kvpb.BeginBackupResponse{Manifest: manifest}
 	resp.Manifest.Cluster, resp.Manifest.BeganMs = a.cfg.Cluster, began.UnixMilli()
 	resp.Manifest.Access.Origin = a.origin()
-	if size := proto.Size(resp); size > protocol.MaxMessage {
-		return nil, &store.Error{
-			Code: store.TooLarge, Try: "kvctl user token NAME --revoke ID, for tokens that are not in use",
-			Msg: fmt.Sprintf("the definitions of keyspaces, users and roles have %d bytes, the limit is %d", size, protocol.MaxMessage),
-		}
+	if proto.Size(resp) > protocol.MaxMessage {
+		return nil, catalog.ManifestTooLarge(protocol.MaxMessage)
 	}
 	return resp, nil
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
@@ -20,7 +22,9 @@ import (
 // Manifest returns the keyspaces, database 0, users and roles of one view, as a backup stores them. It leaves out
 // keyspaces that are being restored. It also leaves out the grants on deleted keyspaces, which a
 // restore would otherwise apply to a later keyspace of the same name.
-func (c *Catalog) Manifest() *logpb.BackupManifest {
+//
+// Manifest returns TooLarge as soon as the users and roles alone take more than limit bytes.
+func (c *Catalog) Manifest(limit int) (*logpb.BackupManifest, error) {
 	v, m := c.view.Load(), &logpb.BackupManifest{Access: new(logpb.BackupAccess)}
 	m.DefaultKeyspace = v.currentDefault()
 	names := map[uint64]string{0: auth.Everything}
@@ -37,17 +41,36 @@ func (c *Catalog) Manifest() *logpb.BackupManifest {
 		}
 		m.Keyspaces, names[k.Origin()] = append(m.Keyspaces, saved), k.Name
 	}
-	for _, u := range v.users {
-		m.Access.Users = append(m.Access.Users, userRecord(u))
-	}
-	for _, role := range v.roles {
-		r := roleRecord(role)
-		r.Grants = slices.DeleteFunc(r.Grants, func(g *logpb.CatalogGrant) bool { return names[g.Keyspace] != g.Name })
-		if len(r.Grants) > 0 {
-			m.Access.Roles = append(m.Access.Roles, r)
+	size := 0
+	for _, u := range v.access.Users {
+		r := userRecord(u)
+		m.Access.Users = append(m.Access.Users, r)
+		size += proto.Size(r)
+		if size > limit {
+			return nil, ManifestTooLarge(limit)
 		}
 	}
-	return m
+	for _, role := range v.access.Roles {
+		r := roleRecord(role)
+		r.Grants = slices.DeleteFunc(r.Grants, func(g *logpb.CatalogGrant) bool { return names[g.Keyspace] != g.Name })
+		if len(r.Grants) == 0 {
+			continue
+		}
+		m.Access.Roles = append(m.Access.Roles, r)
+		size += proto.Size(r)
+		if size > limit {
+			return nil, ManifestTooLarge(limit)
+		}
+	}
+	return m, nil
+}
+
+// ManifestTooLarge returns the error for a manifest of more than limit bytes.
+func ManifestTooLarge(limit int) error {
+	return &store.Error{
+		Code: store.TooLarge, Try: "kvctl user token NAME --revoke ID, for tokens that are not in use",
+		Msg: fmt.Sprintf("the definitions of keyspaces, users and roles have more than %d bytes, which is the limit", limit),
+	}
 }
 
 // LastBackup returns when the last recorded backup began, or the zero time.
@@ -74,10 +97,11 @@ func originRecord(backupID string, keyspace uint64) string {
 }
 
 // noteRestored notes which keyspace an originRecord names. The record may outlive its keyspace.
-func (v *view) noteRestored(record string) {
-	for i, k := range v.Keyspaces {
-		if strings.HasSuffix(record, originRecord("", k.ID)) {
-			v.Keyspaces[i].FromBackup = true
+func (l *layout) noteRestored(record string) {
+	id, _ := strconv.ParseUint(record[strings.LastIndexByte(record, ' ')+1:], 10, 64) // no keyspace has the ID 0
+	for i := range l.Keyspaces {
+		if k := &l.Keyspaces[i]; k.ID == id {
+			k.FromBackup = true
 		}
 	}
 }

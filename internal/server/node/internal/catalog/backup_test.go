@@ -40,8 +40,8 @@ func TestPublishSucceedsIfAnEarlierAttemptOvertakesIt(t *testing.T) {
 }
 
 func TestOnlyTheRestoredKeyspaceIsFromABackup(t *testing.T) {
-	v := &view{Topology: shard.Topology{Keyspaces: []shard.Keyspace{{ID: 7}, {ID: 17}}}}
-	if err := v.add(store.Item{Key: restoredPrefix + "orders", Values: [][]byte{[]byte(originRecord("B", 17))}}); err != nil {
+	v := &layout{Topology: shard.Topology{Keyspaces: []shard.Keyspace{{ID: 7}, {ID: 17}}}}
+	if err := v.add(restoredPrefix+"orders", []byte(originRecord("B", 17))); err != nil {
 		t.Fatal(err)
 	}
 	if v.Keyspaces[0].FromBackup || !v.Keyspaces[1].FromBackup {

@@ -8,20 +8,13 @@
 package catalog
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/backup"
-	"github.com/dialkv/dialkv/internal/clusterversion"
-	"github.com/dialkv/dialkv/internal/protocol/logpb"
-	"github.com/dialkv/dialkv/internal/protocol/token"
-	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -34,7 +27,6 @@ const (
 	nodePrefix     = "node/"
 	keyspacePrefix = "keyspace/"
 	closedPrefix   = "closed/"
-	afterClosed    = "closed0" // the first key after those with closedPrefix
 	userPrefix     = "user/"
 	rolePrefix     = "role/"
 	floorPrefix    = "seen/"
@@ -84,34 +76,10 @@ type Catalog struct {
 	synced chan struct{}
 }
 
-// view is one state of the catalog.
-type view struct {
-	shard.Topology
-	removed []string // names of the nodes that are out
-	closed  map[store.GroupID][]Closure
-	users   []auth.User
-	roles   []auth.Role
-	access  *auth.Table // of users and roles
-	gossip  GossipKeys
-	signing *token.SigningKey
-	step    clusterversion.Step   // of which Topology.Version is the version
-	paused  bool                  // balancing is paused
-	readers []string              // nodes with a record for release 0.3.0: see MirrorVersion
-	backup  time.Time             // when the last recorded backup began; zero without a record
-	gates   map[uint64]logpb.Gate // by keyspace
-	floor   *Floor
-	next    chan struct{} // closed when there is a newer view that differs in more than the floor
-
-	defaultName string // as recorded: see DefaultKeyspace
-}
-
 // New returns a catalog over the node's own replica. Follow fills it.
 func New(local Local, remote Store) *Catalog {
 	c := &Catalog{Clock: time.Now, local: local, remote: remote, synced: make(chan struct{})}
-	c.view.Store(&view{
-		next: make(chan struct{}), step: clusterversion.First.Step(),
-		access: auth.NewTable(nil, nil), floor: newFloor(nil, nil, token.Deps{}),
-	})
+	c.view.Store(emptyView())
 	return c
 }
 
@@ -136,153 +104,6 @@ func (c *Catalog) Follow(ctx context.Context) error {
 			close(old.next)
 		}
 	}
-}
-
-// advance returns the current view. Closures and the floor change often, and there may be many closures, so it applies
-// their changes instead of reading them again.
-func (c *Catalog) advance(ctx context.Context) (*view, error) {
-	old := c.view.Load()
-	if old.Revision == 0 {
-		return load(ctx, c.local.Read, store.Query{})
-	}
-	v := *old
-	changes, current, err := c.local.ChangesAfter(ctx, old.floor.state())
-	switch {
-	case err != nil:
-		return load(ctx, c.local.Read, store.Query{})
-	case !onlyUnder(changes, floorPrefix, closedPrefix):
-		return c.reload(ctx, old)
-	case !onlyUnder(changes, floorPrefix):
-		v.next = make(chan struct{})
-		if v.closed, err = applyToClosures(v.closed, changes); err != nil {
-			return nil, err
-		}
-	}
-	if v.floor, err = v.floor.apply(changes, current); err != nil {
-		return nil, err
-	}
-	v.Revision = v.floor.at.Revision
-	return &v, nil
-}
-
-// onlyUnder reports whether each changed key has one of the prefixes.
-func onlyUnder(changes []store.Change, prefixes ...string) bool {
-	for _, c := range changes {
-		for _, e := range c.Events {
-			if !slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(e.Key, prefix) }) {
-				return false
-			}
-		}
-	}
-	return true
-}
-
-// reload reads all records except closures, which it derives from those of the old view.
-func (c *Catalog) reload(ctx context.Context, old *view) (*view, error) {
-	v, err := load(ctx, c.local.Read, store.Query{Key: afterClosed}, store.Query{To: closedPrefix})
-	if err != nil {
-		return nil, err
-	}
-	changes, _, err := c.local.ChangesAfter(ctx, old.floor.state())
-	if err != nil {
-		return load(ctx, c.local.Read, store.Query{})
-	}
-	// A later closure may belong to a keyspace that v lacks, and would be taken for that of a deleted one.
-	changes = slices.DeleteFunc(changes, func(c store.Change) bool { return c.Revision > v.Revision })
-	v.closed, err = applyToClosures(old.closed, changes)
-	return v, err
-}
-
-// ReadFunc reads from one replica of the catalog.
-type ReadFunc func(context.Context, store.Query) (store.Page, error)
-
-// load returns the view of the records in some ranges of keys. Its revision is that of the first range.
-func load(ctx context.Context, read ReadFunc, ranges ...store.Query) (*view, error) {
-	v := &view{
-		next: make(chan struct{}), step: clusterversion.First.Step(),
-		closed: make(map[store.GroupID][]Closure), floor: new(Floor),
-	}
-	var state store.Entry
-	for from, first := "", true; len(ranges) > 0; first = false {
-		q := ranges[0]
-		q.Page, q.Level, q.Limit = from, store.Eventual, store.MaxPage
-		page, err := read(ctx, q)
-		if err != nil {
-			return nil, err
-		}
-		for _, item := range page.Items {
-			if err := v.add(item); err != nil {
-				return nil, fmt.Errorf("catalog: %s: %w", item.Key, err)
-			}
-		}
-		if first {
-			v.Revision, state = page.Revision, page.Entry // what changed since is looked at again
-		}
-		if from = page.Next; from == "" {
-			ranges = ranges[1:]
-		}
-	}
-	v.Version = v.step.Version()
-	v.deriveGates()
-	v.access = auth.NewTable(v.users, v.roles)
-	slices.SortFunc(v.floor.records, func(a, b floorRecord) int { return cmp.Compare(a.created, b.created) })
-	v.floor = newFloor(state, v.floor.records, joinRecords(v.floor.records))
-	return v, nil
-}
-
-func (v *view) add(item store.Item) error {
-	switch {
-	case item.Key == gossipKey:
-		g, err := decodeGossip(item.Values[0])
-		v.gossip = g
-		return err
-	case item.Key == signingKey && len(item.Values[0]) == len(v.signing):
-		v.signing = (*token.SigningKey)(item.Values[0])
-	case item.Key == stepKey:
-		step, err := decodeStep(item.Values[0])
-		v.step = step
-		return err
-	case item.Key == defaultKey:
-		v.defaultName = string(item.Values[0])
-	case item.Key == pausedKey:
-		v.paused = true
-	case item.Key == lastBackupKey:
-		v.backup = decodeLastBackup(item.Values[0])
-	case strings.HasPrefix(item.Key, nodePrefix):
-		n, err := decodeNode(item.Values[0])
-		if n.State == shard.Removed {
-			v.removed = append(v.removed, n.Name)
-		} else {
-			v.Nodes = append(v.Nodes, n)
-		}
-		return err
-	case strings.HasPrefix(item.Key, keyspacePrefix):
-		k, err := decodeKeyspace(item.Values[0])
-		k.FromBackup = backup.IsStaging(k.Name) && k.Migration == nil
-		v.Keyspaces = append(v.Keyspaces, k)
-		return err
-	case strings.HasPrefix(item.Key, restoredPrefix): // these keys follow those of the keyspaces
-		v.noteRestored(string(item.Values[0]))
-	case strings.HasPrefix(item.Key, closedPrefix): // in the order of keys, which is that of numbers
-		c, err := decodeClosure(item)
-		v.closed[c.Group] = append(v.closed[c.Group], c)
-		return err
-	case strings.HasPrefix(item.Key, floorPrefix):
-		deps, err := token.DecodeParts(item.Values[0])
-		v.floor.records = append(v.floor.records, floorRecord{item.Key, item.Created, item.Revision, len(item.Values[0]), deps})
-		return err
-	case strings.HasPrefix(item.Key, readerPrefix):
-		v.readers = append(v.readers, strings.TrimPrefix(item.Key, readerPrefix))
-	case strings.HasPrefix(item.Key, userPrefix):
-		u, err := decodeUser(item.Values[0])
-		v.users = append(v.users, u)
-		return err
-	case strings.HasPrefix(item.Key, rolePrefix):
-		r, err := decodeRole(item.Values[0])
-		v.roles = append(v.roles, r)
-		return err
-	}
-	return nil
 }
 
 // Topology returns the nodes, keyspaces and revision that this node knows. The caller adds the name

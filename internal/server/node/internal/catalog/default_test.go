@@ -19,7 +19,7 @@ func TestAddingAKeyspaceNeverChangesTheDefault(t *testing.T) {
 	names := []string{"a", "b", "0", "1", "15", backup.StagingName("a")}
 	for set := range 1 << len(names) {
 		for _, record := range []string{"", "a", backup.NoDefault} {
-			before := view{defaultName: record}
+			before := view{layout: layout{defaultName: record}}
 			for i, name := range names {
 				if set>>i&1 == 1 {
 					before.Keyspaces = append(before.Keyspaces, shard.Keyspace{Name: name})
@@ -29,7 +29,7 @@ func TestAddingAKeyspaceNeverChangesTheDefault(t *testing.T) {
 				if set>>i&1 == 1 {
 					continue
 				}
-				after := view{defaultName: before.defaultAfterAdding(name)}
+				after := view{layout: layout{defaultName: before.defaultAfterAdding(name)}}
 				after.Keyspaces = append(slices.Clone(before.Keyspaces), shard.Keyspace{Name: name})
 				want := defaultOf(&before)
 				restoring := set>>5 == 1 && record != ""
@@ -48,7 +48,7 @@ func TestRestoreNeverChangesTheDefault(t *testing.T) {
 	for _, existing := range [][]shard.Keyspace{nil, {{Name: "1"}}, {{Name: "x"}}, {{Name: "x"}, {Name: "y"}}} {
 		for _, record := range []string{"", "a", "b", "x", backup.NoDefault} {
 			for saved, inNewCluster := range map[string]string{"a": "a", "b": "b", "left-out": "left-out", backup.NoDefault: ""} {
-				v := &view{defaultName: record}
+				v := &view{layout: layout{defaultName: record}}
 				v.Keyspaces = slices.Clone(existing)
 				want := defaultOf(v)
 				if record == "" && !slices.Contains(v.keyspaceNames(), "x") {

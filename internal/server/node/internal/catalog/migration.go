@@ -14,23 +14,23 @@ import (
 const maxFormerIDs = 64
 
 // deriveGates sets the gates of all keyspaces. A staging keyspace is always paused, and says whether its source is.
-func (v *view) deriveGates() {
-	v.gates = make(map[uint64]logpb.Gate, len(v.Keyspaces))
+func (l *layout) deriveGates() {
+	l.gates = make(map[uint64]logpb.Gate, len(l.Keyspaces))
 	paused := make(map[uint64]bool)
-	for _, k := range v.Keyspaces {
+	for _, k := range l.Keyspaces {
 		if m := k.Migration; m != nil {
 			paused[k.ID], paused[m.SourceID] = true, paused[m.SourceID] || m.SourcePaused
 		}
 	}
-	for i := range v.Keyspaces {
-		k := &v.Keyspaces[i]
+	for i := range l.Keyspaces {
+		k := &l.Keyspaces[i]
 		switch k.Paused = paused[k.ID]; {
 		case k.Paused:
-			v.gates[k.ID] = logpb.Gate_GATE_PAUSED
+			l.gates[k.ID] = logpb.Gate_GATE_PAUSED
 		case k.ReadOnly:
-			v.gates[k.ID] = logpb.Gate_GATE_READ_ONLY
+			l.gates[k.ID] = logpb.Gate_GATE_READ_ONLY
 		default:
-			v.gates[k.ID] = logpb.Gate_GATE_OPEN
+			l.gates[k.ID] = logpb.Gate_GATE_OPEN
 		}
 	}
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
-	"github.com/dialkv/dialkv/internal/shard"
 )
 
 // The grants on a deleted keyspace stay in the records of their roles. They are dormant: they apply to nothing,
@@ -13,15 +13,14 @@ import (
 // a right that was revoked since does not return, and the role of a removed user gives nothing to a namesake.
 
 // dormant reports whether the keyspace of the grant was deleted.
-func (v *view) dormant(g auth.Grant) bool {
-	exists := slices.ContainsFunc(v.Keyspaces, func(k shard.Keyspace) bool { return k.Origin() == g.Keyspace })
-	return g.Keyspace != 0 && !exists
-}
+func (l *layout) dormant(g auth.Grant) bool { return g.Keyspace != 0 && !l.origins[g.Keyspace] }
 
 // activeRoles returns the roles without their dormant grants, and leaves out those that have no others.
 func (v *view) activeRoles() (roles []auth.Role) {
-	for _, role := range v.roles {
-		role.Grants = slices.DeleteFunc(slices.Clone(role.Grants), v.dormant)
+	for _, role := range v.access.Roles {
+		if slices.ContainsFunc(role.Grants, v.dormant) {
+			role.Grants = slices.DeleteFunc(slices.Clone(role.Grants), v.dormant)
+		}
 		if len(role.Grants) > 0 {
 			roles = append(roles, role)
 		}
@@ -29,7 +28,7 @@ func (v *view) activeRoles() (roles []auth.Role) {
 	return roles
 }
 
-// ActiveRoles returns the roles with the grants that apply, as this node knows them.
+// ActiveRoles returns the roles with the grants that apply, as this node knows them. The grants must not be changed.
 func (c *Catalog) ActiveRoles() []auth.Role { return c.view.Load().activeRoles() }
 
 // RestoreGrants does for the keyspaces that were restored from this cluster's backup what Publish does for one.
@@ -65,10 +64,15 @@ func (c *Catalog) moveGrants(ctx context.Context, r KeyspaceRestore) error {
 		return err
 	}
 	candidate := func(g auth.Grant) bool { return g.Name == r.Name && g.Keyspace != r.ID && v.dormant(g) }
-	for _, known := range v.roles {
+	savedRoles := make(map[string]*logpb.CatalogRole)
+	for _, role := range r.Roles {
+		savedRoles[role.GetName()] = role
+	}
+	for _, known := range v.access.Roles {
 		if !slices.ContainsFunc(known.Grants, candidate) {
 			continue
 		}
+		saved := rightsByKeys(roleOf(savedRoles[known.Name]))
 		err := c.update(ctx, rolePrefix+known.Name, func(old []byte) ([]byte, error) {
 			role, err := decodeRole(old)
 			if err != nil || old == nil {
@@ -78,7 +82,7 @@ func (c *Catalog) moveGrants(ctx context.Context, r KeyspaceRestore) error {
 				if !candidate(g) {
 					continue
 				}
-				if rights := r.returningRights(role.Name, g, string(lastOrigin)); rights != 0 {
+				if rights := r.returningRights(g, saved[keysOf(g)], string(lastOrigin)); rights != 0 {
 					role.Grants[i].Keyspace, role.Grants[i].Rights = r.ID, rights
 				}
 			}
@@ -92,8 +96,9 @@ func (c *Catalog) moveGrants(ctx context.Context, r KeyspaceRestore) error {
 }
 
 // returningRights returns which rights of a dormant grant on the keyspace's name apply to the restored keyspace.
-// lastOrigin is the origin record of the last keyspace that was restored under this name.
-func (r KeyspaceRestore) returningRights(role string, g auth.Grant, lastOrigin string) auth.Rights {
+// saved are the rights of that grant in the backup. lastOrigin is the origin record of the last keyspace that was
+// restored under this name.
+func (r KeyspaceRestore) returningRights(g auth.Grant, saved auth.Rights, lastOrigin string) auth.Rights {
 	switch {
 	case r.OwnBackup && g.Keyspace == r.SavedID, lastOrigin == originRecord(r.Backup, g.Keyspace):
 		return g.Rights // they were granted on the saved keyspace, or on an earlier restore of it
@@ -101,18 +106,19 @@ func (r KeyspaceRestore) returningRights(role string, g auth.Grant, lastOrigin s
 		return 0 // a role of the same name in another cluster is another role
 	}
 	// They were granted on another keyspace of this name, so they count only if the saved one had them too.
-	for _, saved := range r.Roles {
-		if saved.GetName() == role {
-			return g.Rights & rightsTo(roleOf(saved), g)
-		}
-	}
-	return 0
+	return g.Rights & saved
 }
 
-// rightsTo returns the rights of the role's grant with the same keyspace name and prefix as g.
-func rightsTo(role auth.Role, g auth.Grant) auth.Rights {
-	if i := slices.IndexFunc(role.Grants, g.SameKeys); i >= 0 {
-		return role.Grants[i].Rights
+// grantKeys identifies a grant within its role.
+type grantKeys struct{ keyspace, prefix string }
+
+func keysOf(g auth.Grant) grantKeys { return grantKeys{g.Name, g.Prefix} }
+
+// rightsByKeys returns the rights of each grant of a role.
+func rightsByKeys(role auth.Role) map[grantKeys]auth.Rights {
+	rights := make(map[grantKeys]auth.Rights, len(role.Grants))
+	for _, g := range role.Grants {
+		rights[keysOf(g)] = g.Rights
 	}
-	return 0
+	return rights
 }

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
@@ -69,7 +70,7 @@ func (c *Catalog) planAccess(ctx context.Context, r AccessRestore) (steps []stor
 	}
 	v := c.view.Load()
 	now := v.access
-	if err := checkNames(auth.NewTable(v.users, v.activeRoles()), saved, r.Caller); err != nil {
+	if err := checkNames(v.foreignNames(saved, r.Caller), saved, r.Caller); err != nil {
 		return nil, err
 	}
 	put := func(key string, old, record proto.Message) {
@@ -136,21 +137,23 @@ func (c *Catalog) grantedKeyspaces(ctx context.Context, r AccessRestore) (map[st
 }
 
 // checkNames returns an error if the saved users and roles would give anybody rights that neither the
-// cluster nor the backup gives. A user has the role of its name, so both share one set of names.
-func checkNames(now, saved *auth.Table, caller string) error {
-	inUse := foreignNames(now, saved, caller)
+// cluster nor the backup gives. A user has the role of its name, so both share one set of names. inUse is
+// the result of foreignNames.
+func checkNames(inUse map[string]bool, saved *auth.Table, caller string) error {
 	names := make(map[string]bool)
 	for _, role := range saved.Roles {
 		names[role.Name] = true
 	}
 	for _, u := range saved.Users {
-		for _, name := range append([]string{u.Name}, u.Roles...) {
-			if names[name] = true; name == caller && saved.Missing(u.Name, auth.Admin, auth.Target{}) != 0 {
-				return &store.Error{
-					Code: store.Denied, Try: "the restore as a user of another name: kvctl cert client NAME",
-					Msg: fmt.Sprintf("the saved user %.64q is not an administrator, and would get the permissions of %s, who restores the backup", u.Name, caller),
-				}
+		own := append([]string{u.Name}, u.Roles...)
+		if slices.Contains(own, caller) && saved.Missing(u.Name, auth.Admin, auth.Target{}) != 0 {
+			return &store.Error{
+				Code: store.Denied, Try: "the restore as a user of another name: kvctl cert client NAME",
+				Msg: fmt.Sprintf("the saved user %.64q is not an administrator, and would get the permissions of %s, who restores the backup", u.Name, caller),
 			}
+		}
+		for _, name := range own {
+			names[name] = true
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
@@ -169,18 +172,19 @@ func checkNames(now, saved *auth.Table, caller string) error {
 
 // foreignNames returns the names of the users that are not as in the backup, of their roles, and of the
 // roles with a right that the backup does not give them. The caller does not count.
-func foreignNames(now, saved *auth.Table, caller string) map[string]bool {
+func (v *view) foreignNames(saved *auth.Table, caller string) map[string]bool {
 	names := make(map[string]bool)
-	for _, u := range now.Users {
-		if same, _ := saved.User(u.Name); u.Name != caller && !proto.Equal(userRecord(u), userRecord(same)) {
+	for _, u := range v.access.Users {
+		if same, _ := saved.User(u.Name); u.Name != caller && !equalUsers(u, same) {
 			for _, name := range append([]string{u.Name}, u.Roles...) {
 				names[name] = true
 			}
 		}
 	}
-	for _, role := range now.Roles {
+	for _, role := range v.activeRoles() {
 		same, _ := saved.Role(role.Name)
-		if slices.ContainsFunc(role.Grants, func(g auth.Grant) bool { return g.Rights&^rightsTo(same, g) != 0 }) {
+		given := rightsByKeys(same)
+		if slices.ContainsFunc(role.Grants, func(g auth.Grant) bool { return g.Rights&^given[keysOf(g)] != 0 }) {
 			names[role.Name] = true
 		}
 	}
@@ -188,12 +192,19 @@ func foreignNames(now, saved *auth.Table, caller string) map[string]bool {
 	return names
 }
 
+func equalUsers(a, b auth.User) bool {
+	equalTokens := func(a, b auth.Token) bool { return a.ID == b.ID && a.Hash == b.Hash && a.Created.Equal(b.Created) }
+	return a.Name == b.Name && slices.Equal(a.Roles, b.Roles) && slices.EqualFunc(a.Tokens, b.Tokens, equalTokens)
+}
+
 // joinRoles returns a role with the rights of both.
 func joinRoles(old, saved auth.Role) auth.Role {
-	joined := auth.Role{Name: saved.Name, Grants: slices.Clone(old.Grants)}
-	for _, g := range saved.Grants {
-		switch i := slices.IndexFunc(joined.Grants, g.SameKeys); {
-		case i < 0:
+	joined := auth.Role{Name: saved.Name}
+	positions := make(map[grantKeys]int)
+	for _, g := range slices.Concat(old.Grants, saved.Grants) {
+		switch i, found := positions[keysOf(g)]; {
+		case !found:
+			positions[keysOf(g)] = len(joined.Grants)
 			joined.Grants = append(joined.Grants, g)
 		case joined.Grants[i].Keyspace != g.Keyspace: // the old grant is dormant
 			joined.Grants[i] = g
@@ -206,16 +217,18 @@ func joinRoles(old, saved auth.Role) auth.Role {
 
 // joinUsers returns a user with the roles and tokens of both.
 func joinUsers(old, saved auth.User) auth.User {
-	joined := auth.User{Name: saved.Name, Roles: slices.Clone(old.Roles), Tokens: slices.Clone(old.Tokens)}
-	for _, role := range saved.Roles {
-		if !slices.Contains(old.Roles, role) {
-			joined.Roles = append(joined.Roles, role)
-		}
+	return auth.User{
+		Name:   saved.Name,
+		Roles:  union(old.Roles, saved.Roles, func(role string) string { return role }),
+		Tokens: union(old.Tokens, saved.Tokens, func(t auth.Token) [sha256.Size]byte { return t.Hash }),
 	}
-	for _, t := range saved.Tokens {
-		if !slices.ContainsFunc(old.Tokens, func(o auth.Token) bool { return o.Hash == t.Hash }) {
-			joined.Tokens = append(joined.Tokens, t)
-		}
+}
+
+// union returns the elements of old, followed by those of added with a key that old lacks.
+func union[E any, K comparable](old, added []E, key func(E) K) []E {
+	known := make(map[K]bool, len(old))
+	for _, e := range old {
+		known[key(e)] = true
 	}
-	return joined
+	return slices.Concat(old, slices.DeleteFunc(slices.Clone(added), func(e E) bool { return known[key(e)] }))
 }

@@ -18,9 +18,11 @@ import (
 
 // Limits of the records, which every node holds in memory.
 const (
-	maxUsers  = 10_000
-	maxTokens = 100 // of a user
-	maxGrants = 1000
+	maxUsers     = 10_000
+	maxRoles     = 2 * maxUsers // each user may have a role of its own name
+	maxTokens    = 100          // of a user
+	maxUserRoles = 100          // besides its own; each is searched for each key of a request
+	maxGrants    = 1000
 )
 
 // Access returns the users and their rights as this node knows them. It returns nil before the node
@@ -35,6 +37,9 @@ func (c *Catalog) Access() *auth.Table {
 
 // CheckUser returns an error if a user cannot have this name or these roles.
 func (c *Catalog) CheckUser(name string, roles []string) error {
+	if len(roles) > maxUserRoles {
+		return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the user would have %d roles, the limit is %d", len(roles), maxUserRoles), Try: "fewer roles with more grants"}
+	}
 	for _, checked := range append([]string{name}, roles...) {
 		if err := store.CheckName("user or role", checked); err != nil {
 			return err
@@ -59,25 +64,15 @@ func (c *Catalog) SetUser(ctx context.Context, name string, roles []string) erro
 	}
 	return c.changeUser(ctx, name, func(u *auth.User, _ bool) error {
 		u.Roles = roles
-		return c.checkUserChange(*u)
+		t := c.view.Load().access
+		return checkAdministratorRemains(t, t.WithUsers(map[string]*auth.User{name: u}))
 	})
-}
-
-// checkUserChange returns an error if nobody could administer the cluster after a change of a user.
-func (c *Catalog) checkUserChange(changed auth.User) error {
-	t := c.view.Load().access
-	users := slices.Clone(t.Users)
-	i := slices.IndexFunc(users, func(u auth.User) bool { return u.Name == changed.Name })
-	if i >= 0 {
-		users[i] = changed
-	}
-	return checkAdministratorRemains(t, auth.NewTable(users, t.Roles))
 }
 
 // checkAdministratorRemains returns an error if a change would leave a cluster without anybody who may
 // administer it.
 func checkAdministratorRemains(before, after *auth.Table) error {
-	if before.Administrators() > 0 && after.Enabled() && after.Administrators() == 0 {
+	if after.Enabled() && !after.HasAdministrator() && before.HasAdministrator() {
 		return &store.Error{
 			Code: store.Denied, Msg: "the cluster would be left without an administrator",
 			Try: "kvctl role grant NAME '*' admin for another user first",
@@ -90,8 +85,8 @@ func checkAdministratorRemains(before, after *auth.Table) error {
 // later user of the same name begins without rights.
 func (c *Catalog) RemoveUser(ctx context.Context, name string) error {
 	t := c.view.Load().access
-	others := slices.DeleteFunc(slices.Clone(t.Users), func(u auth.User) bool { return u.Name == name })
-	if err := checkAdministratorRemains(t, auth.NewTable(others, t.Roles)); err != nil {
+	after := t.WithUsers(map[string]*auth.User{name: nil})
+	if err := checkAdministratorRemains(t, after); err != nil {
 		return err
 	}
 	err := c.update(ctx, userPrefix+name, func(old []byte) ([]byte, error) {
@@ -100,7 +95,7 @@ func (c *Catalog) RemoveUser(ctx context.Context, name string) error {
 		}
 		return nil, nil
 	})
-	if err != nil || slices.ContainsFunc(others, func(u auth.User) bool { return slices.Contains(u.Roles, name) }) {
+	if err != nil || slices.ContainsFunc(after.Users, func(u auth.User) bool { return slices.Contains(u.Roles, name) }) {
 		return err
 	}
 	return c.update(ctx, rolePrefix+name, func([]byte) ([]byte, error) { return nil, nil })
@@ -167,6 +162,9 @@ func (c *Catalog) Grant(ctx context.Context, role, keyspace, prefix string, righ
 	}
 	t := c.view.Load().access
 	return c.update(ctx, rolePrefix+role, func(old []byte) ([]byte, error) {
+		if old == nil && rights != 0 && len(t.Roles) >= maxRoles {
+			return nil, &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the cluster has %d roles, which is the limit", maxRoles), Try: "a role that exists"}
+		}
 		r, err := decodeRole(old)
 		if err != nil {
 			return nil, err
@@ -182,8 +180,7 @@ func (c *Catalog) Grant(ctx context.Context, role, keyspace, prefix string, righ
 		if len(r.Grants) > maxGrants {
 			return nil, &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("role %s has %d grants, which is the limit", role, maxGrants), Try: "shorter prefixes, or another role"}
 		}
-		roles := append(slices.DeleteFunc(slices.Clone(t.Roles), func(o auth.Role) bool { return o.Name == role }), r)
-		if err := checkAdministratorRemains(t, auth.NewTable(t.Users, roles)); err != nil || len(r.Grants) == 0 {
+		if err := checkAdministratorRemains(t, t.WithRoles(map[string]*auth.Role{role: &r})); err != nil || len(r.Grants) == 0 {
 			return nil, err
 		}
 		return encodeRole(r)
@@ -242,7 +239,7 @@ func decodeUser(b []byte) (u auth.User, err error) {
 }
 
 func userOf(r *logpb.CatalogUser) auth.User {
-	u := auth.User{Name: r.Name, Roles: r.Roles}
+	u := auth.User{Name: r.Name, Roles: r.Roles, Tokens: slices.Grow([]auth.Token(nil), len(r.Tokens))}
 	for _, t := range r.Tokens {
 		token := auth.Token{ID: t.Id, Created: time.Unix(0, t.CreatedNs)}
 		copy(token.Hash[:], t.Hash)
@@ -270,8 +267,8 @@ func decodeRole(b []byte) (auth.Role, error) {
 }
 
 func roleOf(r *logpb.CatalogRole) auth.Role {
-	role := auth.Role{Name: r.Name}
-	for _, g := range r.Grants {
+	role := auth.Role{Name: r.GetName(), Grants: slices.Grow([]auth.Grant(nil), len(r.GetGrants()))}
+	for _, g := range r.GetGrants() {
 		role.Grants = append(role.Grants, auth.Grant{Keyspace: g.Keyspace, Name: g.Name, Prefix: g.Prefix, Rights: auth.Rights(g.Rights)})
 	}
 	return role
