@@ -38,10 +38,20 @@ func (f *Faults) Clock(now func() time.Time) func() time.Time {
 	}
 }
 
+// maxRules limits SetFaults, because the rules are searched for each write to a link. It allows a rule for each
+// link among 100 nodes.
+const maxRules = 10_000
+
 // SetFaults replaces the fault rules of this node's links.
 func (a *Server) SetFaults(_ context.Context, r *kvpb.SetFaultsRequest) (*kvpb.SetFaultsResponse, error) {
 	if !a.cfg.AllowFaults && len(r.Rules) > 0 {
 		return nil, a.noFaults()
+	}
+	if len(r.Rules) > maxRules {
+		return nil, &store.Error{
+			Code: store.TooLarge, Op: "faults", Node: a.cfg.Node, Msg: fmt.Sprintf("%d fault rules were sent, the limit is %d", len(r.Rules), maxRules),
+			Try: "fewer rules",
+		}
 	}
 	rules, err := linkrules.Decode(r.Rules)
 	if err != nil {

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -19,5 +20,15 @@ func TestSkewMovesTheClockOnlyIfFaultsAreAllowed(t *testing.T) {
 	}
 	if _, err := New(Config{Faults: faults, AllowFaults: true}).Skew(t.Context(), request); err != nil || clock().Sub(now) != time.Minute {
 		t.Errorf("with AllowFaults: %v, and the clock says %v", err, clock())
+	}
+}
+
+func TestFaultRulesAreLimited(t *testing.T) {
+	a, rule := New(Config{AllowFaults: true}), &kvpb.LinkRule{Action: "unknown"}
+	for count, want := range map[int]error{maxRules: store.Invalid, maxRules + 1: store.TooLarge} {
+		_, err := a.SetFaults(t.Context(), &kvpb.SetFaultsRequest{Rules: slices.Repeat([]*kvpb.LinkRule{rule}, count)})
+		if !errors.Is(err, want) {
+			t.Errorf("%d rules: got %v, want %v", count, err, want)
+		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/security/certs"
@@ -20,22 +22,38 @@ func (a *Server) Access(ctx context.Context, _ *kvpb.AccessRequest) (*kvpb.Acces
 	if !a.cfg.Catalog.Sync(ctx) {
 		return nil, a.noCatalog()
 	}
-	t, resp := a.cfg.Catalog.Access(), &kvpb.AccessResponse{You: rpc.CallerOf(ctx)}
-	for _, u := range t.Users {
-		user := &kvpb.User{Name: u.Name, Roles: u.Roles}
-		for _, token := range u.Tokens {
-			user.Tokens = append(user.Tokens, &kvpb.Token{Id: token.ID, CreatedNs: token.Created.UnixNano()})
+	return accessResponse(rpc.CallerOf(ctx), a.cfg.Catalog.Access().Users, a.cfg.Catalog.ActiveRoles())
+}
+
+// accessResponse returns a response whose users and roles are already encoded. A cluster may have a million tokens,
+// and a message for each would take four times the memory.
+func accessResponse(caller string, users []auth.User, roles []auth.Role) (_ *kvpb.AccessResponse, err error) {
+	var encoded []byte
+	add := func(part *kvpb.AccessResponse) { // the lists of concatenated messages are joined
+		if err == nil {
+			encoded, err = proto.MarshalOptions{}.MarshalAppend(encoded, part)
 		}
-		resp.Users = append(resp.Users, user)
 	}
-	for _, r := range a.cfg.Catalog.ActiveRoles() {
+	var tokens []*kvpb.Token // reused for each user
+	for _, u := range users {
+		for i, token := range u.Tokens {
+			if i == len(tokens) {
+				tokens = append(tokens, new(kvpb.Token))
+			}
+			tokens[i].Id, tokens[i].CreatedNs = token.ID, token.Created.UnixNano()
+		}
+		add(&kvpb.AccessResponse{Users: []*kvpb.User{{Name: u.Name, Roles: u.Roles, Tokens: tokens[:len(u.Tokens)]}}})
+	}
+	for _, r := range roles {
 		role := &kvpb.Role{Name: r.Name}
 		for _, g := range r.Grants {
 			role.Grants = append(role.Grants, &kvpb.KeyRange{Keyspace: g.Name, Prefix: g.Prefix, Rights: g.Rights.Names()})
 		}
-		resp.Roles = append(resp.Roles, role)
+		add(&kvpb.AccessResponse{Roles: []*kvpb.Role{role}})
 	}
-	return resp, nil
+	resp := &kvpb.AccessResponse{You: caller}
+	resp.ProtoReflect().SetUnknown(encoded)
+	return resp, err
 }
 
 func (a *Server) noCatalog() error {
