@@ -321,7 +321,7 @@ func (r *Replica) ConfirmedSessionOwner(ctx context.Context, id uint64) (string,
 	return r.SessionOwner(id), err
 }
 
-// LeaseOwner returns to whom a lease belongs, and the keys attached to it, which a Revoke would delete.
+// LeaseOwner returns to whom a lease belongs or, if it has no owner, the keys that a Revoke would delete.
 // The owner is "" if the lease has ended, is the TTL of a key, or was granted to nobody in particular. It
 // returns NotFound if the lease may still be granted.
 func (r *Replica) LeaseOwner(ctx context.Context, id uint64) (owner string, keys []string, err error) {

@@ -258,12 +258,12 @@ func (v *View) Lease(id uint64) (owner string, keys []string, err error) {
 	if err != nil || l == nil {
 		return "", nil, err
 	}
+	if !l.Own && l.Owner != "" {
+		return l.Owner, nil, nil
+	}
 	prefix := v.key(keyAttached, string(numberKey(id)))
 	for key := range v.Scan(prefix, v.key(keyAttached, string(numberKey(id+1))), &err) {
 		keys = append(keys, string(key[len(prefix):]))
 	}
-	if l.Own {
-		return "", keys, err
-	}
-	return l.Owner, keys, err
+	return "", keys, err
 }
