@@ -224,6 +224,9 @@ func (c *Config) audit(ctx context.Context, method string, request any, err erro
 	c.Audit(a)
 }
 
+// maxAuditedField is the number of bytes after which the audit log cuts a field. A prefix or the roles of a user fit.
+const maxAuditedField = 8 << 10
+
 // describe returns the fields of a message that are set, without bytes, which are values.
 func describe(m protoreflect.Message) (out []string) {
 	fields := m.Descriptor().Fields()
@@ -236,16 +239,29 @@ func describe(m protoreflect.Message) (out []string) {
 		case f.Kind() == protoreflect.MessageKind && !f.IsMap():
 			out = append(out, describe(m.Get(f).Message())...)
 		case f.IsList():
-			var items []string
-			for n := range m.Get(f).List().Len() {
-				items = append(items, m.Get(f).List().Get(n).String())
-			}
-			out = append(out, fmt.Sprintf("%s=%s", f.Name(), strings.Join(items, ",")))
+			out = append(out, describeField(f, joinList(m.Get(f).List())))
 		default:
-			out = append(out, fmt.Sprintf("%s=%s", f.Name(), m.Get(f).String()))
+			out = append(out, describeField(f, m.Get(f).String()))
 		}
 	}
 	return out
+}
+
+// joinList separates the items of a list by commas. It stops when the result exceeds maxAuditedField.
+func joinList(list protoreflect.List) string {
+	var items []string
+	for size := -1; len(items) < list.Len() && size <= maxAuditedField; {
+		item := list.Get(len(items)).String()
+		items, size = append(items, item), size+1+len(item)
+	}
+	return strings.Join(items, ",")
+}
+
+func describeField(f protoreflect.FieldDescriptor, value string) string {
+	if len(value) > maxAuditedField {
+		value = strings.ToValidUTF8(value[:maxAuditedField], "") + "…"
+	}
+	return fmt.Sprintf("%s=%s", f.Name(), value)
 }
 
 // The IDs of write sessions and of leases on cp are revisions, which others can guess. So the
@@ -296,7 +312,7 @@ func checkSession(ctx context.Context, at *place, c store.Command) error {
 	return nil
 }
 
-// leasesOf returns the leases that a command uses.
+// leasesOf returns the leases that a command uses, each once.
 func leasesOf(c store.Command) (list []uint64) {
 	if c.Lease != 0 {
 		list = append(list, c.Lease)
@@ -310,8 +326,13 @@ func leasesOf(c store.Command) (list []uint64) {
 			}
 		}
 	}
-	return list
+	slices.Sort(list)
+	return slices.Compact(list)
 }
+
+// maxLeasedKeys limits the keys that authorizeLeases checks for one command. It allows a full lease, and the TTLs of
+// all keys of a transaction.
+const maxLeasedKeys = 8192
 
 // authorizeLeases returns an error if a lease belongs to another user, unless the caller may write to
 // the whole keyspace. Whoever uses a lease without an owner must have the right to write to all its
@@ -320,15 +341,23 @@ func (s *kv) authorizeLeases(ctx context.Context, at *place, user string, leases
 	if len(leases) == 0 || mutant.M58 || s.cfg.authorize(ctx, user, auth.Write, at.target()) == nil {
 		return nil
 	}
+	checked := 0
 	for _, id := range leases {
 		owner, keys, err := at.replica.LeaseOwner(ctx, id)
 		if err != nil {
 			return err
 		}
+		checked += len(keys)
+		if checked > maxLeasedKeys {
+			return &store.Error{
+				Code: store.TooLarge, Try: "fewer leases in one transaction, or leases of your own",
+				Msg: fmt.Sprintf("the transaction uses leases without an owner that have more than %d keys, which is the limit", maxLeasedKeys),
+			}
+		}
 		refused := owner != "" && owner != leaseOwner(ctx, user)
 		of := at.target()
 		for _, of.Key = range keys {
-			refused = refused || owner == "" && s.cfg.authorize(ctx, user, auth.Write, of) != nil
+			refused = refused || s.cfg.authorize(ctx, user, auth.Write, of) != nil
 		}
 		if refused { // without the keys, which the caller may not know
 			return &store.Error{Code: store.Denied, Msg: fmt.Sprintf("lease %d belongs to another user", id), Try: "a lease of your own"}

@@ -2,7 +2,9 @@ package rpc
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -107,6 +109,49 @@ func TestAdministrativeCallsAreAuditedWithoutValues(t *testing.T) {
 	if len(got) != 2 || got[0].User != "alice" || got[0].Host != "10.0.0.9" || got[0].Method != "Grant" || !errors.Is(got[0].Err, store.Denied) ||
 		got[0].Request != "role=bob keyspace=orders prefix=eu/ rights=read,write" || got[1].Request != "keyspace_id=7" {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestAuditCutsOnlyFieldsThatNoValidRequestHas(t *testing.T) {
+	roles := slices.Repeat([]string{strings.Repeat("r", 64)}, 100)
+	if got := describe((&kvpb.SetUserRequest{Roles: roles}).ProtoReflect()); got[0] != "roles="+strings.Join(roles, ",") {
+		t.Errorf("100 roles are logged as %q", got)
+	}
+	for _, field := range describe((&kvpb.SetUserRequest{Name: strings.Repeat("n", 1<<20), Roles: make([]string, 1<<20)}).ProtoReflect()) {
+		if len(field) > 2*maxAuditedField || !strings.HasSuffix(field, "…") {
+			t.Errorf("%.20s… has %d bytes", field, len(field))
+		}
+	}
+}
+
+// ownerlessLeases is a replica whose leases have no owner, and the same keys.
+type ownerlessLeases struct {
+	Replica
+	keys  []string
+	reads int
+}
+
+func (r *ownerlessLeases) LeaseOwner(context.Context, uint64) (string, []string, error) {
+	r.reads++
+	return "", r.keys, nil
+}
+
+func TestChecksOfLeasesAreBounded(t *testing.T) {
+	table := auth.NewTable([]auth.User{{Name: "alice"}}, []auth.Role{{Name: "alice", Grants: []auth.Grant{{Keyspace: 7, Name: "ks", Prefix: "eu/", Rights: auth.Write}}}})
+	s := &kv{cfg: Config{Access: func() *auth.Table { return table }}}
+	ctx := s.cfg.identify(grpcpeer.NewContext(t.Context(), &grpcpeer.Peer{Addr: link.Identity{User: "alice"}.Addr("10.0.0.9")}))
+	for _, c := range []struct {
+		leases, reads int
+		want          error
+	}{{1, 1, nil}, {2, 2, nil}, {3, 3, store.TooLarge}, {store.MaxSteps, 3, store.TooLarge}} {
+		replica, txn := &ownerlessLeases{keys: slices.Repeat([]string{"eu/1"}, maxLeasedKeys/2)}, new(store.Txn)
+		for i := range store.MaxSteps {
+			txn.Then = append(txn.Then, store.Step{Op: store.Put, Key: "eu/2", Lease: uint64(1 + i%c.leases)})
+		}
+		at := &place{keyspace: newFake().topology.Keyspaces[0], replica: replica}
+		if err := s.authorizeWrite(ctx, at, "", &store.Command{Op: store.Transact, Txn: txn}); !errors.Is(err, c.want) || replica.reads != c.reads {
+			t.Errorf("%d leases: %d reads and %v, want %d and %v", c.leases, replica.reads, err, c.reads, c.want)
+		}
 	}
 }
 
