@@ -163,7 +163,7 @@ groups:
         expr: |
           sum by (job, keyspace) (max by (job, keyspace, group) (kv_node_group_bytes))
               >= max by (job, keyspace) (kv_node_keyspace_quota_bytes > 0)
-            or sum by (job, keyspace) (rate(kv_node_errors_total{code="QuotaExceeded"}[2m])) > 0
+            or sum by (job, keyspace) (rate(kv_node_quota_rejections_total[2m])) > 0
         for: 3m
         labels: {severity: page}
         annotations:

@@ -202,8 +202,15 @@ var alertCases = []alertCase{
 	},
 	{
 		alert: "QuotaFull", labels: `keyspace="k"`,
-		broken:  `kv_node_errors_total{keyspace="k",code="QuotaExceeded"} 0+1x20`,
-		healthy: `kv_node_errors_total{keyspace="k",code="QuotaExceeded"} 0 9x20`,
+		broken:  `kv_node_quota_rejections_total{keyspace="k"} 0+1x20`,
+		healthy: `kv_node_quota_rejections_total{keyspace="k"} 0 9x20`,
+	},
+	{
+		alert: "QuotaFull", labels: `keyspace="k"`,
+		broken: `
+			kv_node_errors_total{keyspace="k",code="QuotaExceeded"} 0+1x20
+			kv_node_quota_rejections_total{keyspace="k"} 0+1x20`,
+		healthy: `kv_node_errors_total{keyspace="k",code="QuotaExceeded"} 0+1x20`, // a full lease
 	},
 	{alert: "Shedding", labels: ofN1, broken: `kv_node_shed_total{op="put"} 0+70x20`, healthy: `kv_node_shed_total{op="put"} 0+50x20`},
 	{

@@ -20,6 +20,7 @@ var (
 	shed           = Define("counter", "kv_node_shed_total", "Requests rejected as Overloaded.", "keyspace", "op", "limit")
 	recentShed     = Define("gauge", "kv_node_recent_shed", "Requests rejected as Overloaded in the last 5 minutes.", "limit")
 	failures       = Define("counter", "kv_node_errors_total", "Failed requests.", "keyspace", "code")
+	fullQuota      = Define("counter", "kv_node_quota_rejections_total", "Writes rejected because the keyspace has reached its quota.", "keyspace")
 )
 
 const (
@@ -93,6 +94,8 @@ type tally struct {
 	ended  [len(ops)][numLevels][len(outcomes)]atomic.Uint64
 	shed   [len(ops)][len(limits)]atomic.Uint64
 	errors [numCodes]atomic.Uint64
+	// full counts the errors of a full keyspace. Their code is also that of a full lease or group.
+	full atomic.Uint64
 }
 
 // numCodes is len(store.Codes). A test compares them.
@@ -135,8 +138,12 @@ func indexOf(words []string, word string) int {
 
 func (t *tally) failed(o int, level store.Level, err error) {
 	t.ended[o][level][slices.Index(outcomes[:], store.OutcomeOf(err))].Add(1)
-	if i := slices.Index(store.Codes, store.AsError(err).Code); i >= 0 {
+	e := store.AsError(err)
+	if i := slices.Index(store.Codes, e.Code); i >= 0 {
 		t.errors[i].Add(1)
+	}
+	if e.Reason == store.KeyspaceFull {
+		t.full.Add(1)
 	}
 }
 
@@ -208,5 +215,8 @@ func (t *tally) collect(out Scrape, keyspace string) {
 		if n := t.errors[i].Load(); n > 0 {
 			out.Put(failures, float64(n), keyspace, string(code))
 		}
+	}
+	if n := t.full.Load(); n > 0 {
+		out.Put(fullQuota, float64(n), keyspace)
 	}
 }

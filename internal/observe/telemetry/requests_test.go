@@ -90,6 +90,13 @@ func TestEachRequestIsCountedOnce(t *testing.T) {
 	}
 }
 
+func TestOnlyAFullKeyspaceCountsAsAQuotaRejection(t *testing.T) {
+	m := countedFor(with("orders", "locks"))
+	m.Requests.Served("orders", "put", store.LevelDefault, &store.Error{Code: store.QuotaExceeded, Reason: store.KeyspaceFull}, "", time.Millisecond)
+	m.Requests.Served("locks", "put", store.LevelDefault, &store.Error{Code: store.QuotaExceeded, Msg: "lease 7 has 4096 keys"}, "", time.Millisecond)
+	same(t, m, "kv_node_quota_rejections_total", `{keyspace="orders"} 1`)
+}
+
 // Names come from outside, so their number has a limit. A keyspace that is deleted makes
 // room at the next scrape.
 func TestKeyspacesOfMetricsAreBounded(t *testing.T) {
