@@ -63,7 +63,7 @@ func (r *reclaimer) shrink(ctx context.Context, changed uint64) error {
 	if e.shortOfSpace() {
 		return nil // both steps take space before they free any
 	}
-	if err := r.awaitViews(ctx); err != nil {
+	if err := r.views.renew(ctx); err != nil {
 		return err
 	}
 	_ = e.removeFiles(e.logs.drain()) // the next start removes a log that stays

@@ -26,21 +26,20 @@ const (
 	maxRanges = 256
 	// bytesPerSearch is about how many bytes can be compacted in the time of one search in one sublevel.
 	bytesPerSearch = 1 << 10
-	// viewPatience limits the wait for views that still show the deleted rows.
-	viewPatience = 2 * PinIdle
 )
 
 // reclaimer gives the space of deleted rows back, and empties level 0 of spaces that are read much and written
 // little. Pebble does both only when further writes make it flush and compact.
 type reclaimer struct {
 	e       *Engine
-	noted   chan struct{} // has room for one; filled when something was deleted or searched, or much was written
-	views   atomic.Pointer[viewEpoch]
+	noted   chan struct{} // has room for one; filled when something was deleted or searched, much was written, or tables have changed
+	views   viewEpochs
 	flushes atomic.Uint64
 	written atomic.Uint64 // bytes of all commits
 	running sync.WaitGroup
 
 	activity activity
+	tables   map[pebble.TableNum]*tableGarbage // of all tables; nil for a table with little garbage
 
 	mu     sync.Mutex
 	ranges map[string]*garbage // by their first key
@@ -56,16 +55,10 @@ type garbage struct {
 	fresh  bool   // rows were deleted since the last decision
 }
 
-// viewEpoch counts the open views among those that were made between two compactions of the reclaimer.
-type viewEpoch struct {
-	open  atomic.Int64
-	stale chan struct{} // closed when the epoch ends
-}
-
 func newReclaimer(e *Engine) *reclaimer {
 	r := &reclaimer{e: e, noted: make(chan struct{}, 1), ranges: make(map[string]*garbage), spaces: make(map[string]*garbage)}
 	r.searches = make(map[string]uint64)
-	r.views.Store(&viewEpoch{stale: make(chan struct{})})
+	r.views.current.Store(&viewEpoch{stale: make(chan struct{})})
 	return r
 }
 
@@ -103,6 +96,9 @@ func (r *reclaimer) noteSearches(prefix []byte, n uint64) {
 
 // run returns when ctx ends or a compaction fails.
 func (r *reclaimer) run(ctx context.Context) error {
+	if err := r.readTables(ctx, true); err != nil {
+		return err
+	}
 	for {
 		select {
 		case <-r.noted:
@@ -119,8 +115,14 @@ func (r *reclaimer) run(ctx context.Context) error {
 		if err == nil {
 			due, err = r.appendSearched(due, busy)
 		}
+		if err == nil {
+			err = r.readTables(ctx, false)
+		}
+		if err == nil {
+			due, err = r.appendTables(ctx, due, busy)
+		}
 		if err == nil && len(due) > 0 {
-			err = r.awaitViews(ctx)
+			err = r.views.renew(ctx)
 		}
 		for i := 0; i < len(due) && err == nil; i++ {
 			err = r.compact(ctx, due[i])
@@ -217,19 +219,6 @@ func (r *reclaimer) settled(all map[string]*garbage, busy bool) (settled []*garb
 		g.fresh = false
 	}
 	return settled
-}
-
-// awaitViews asks the holders of all open views to replace them, and waits until they have. A compaction
-// keeps the rows that a view shows.
-func (r *reclaimer) awaitViews(ctx context.Context) error {
-	old := r.views.Swap(&viewEpoch{stale: make(chan struct{})})
-	close(old.stale)
-	for began := time.Now(); old.open.Load() > 0 && time.Since(began) < viewPatience; {
-		if err := sleep.For(ctx, again); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // compact compacts a range through all levels. Pebble may first begin a new memtable and log, which

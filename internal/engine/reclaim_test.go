@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -86,7 +88,7 @@ func TestSpaceComesBackWhenAStaleViewIsClosed(t *testing.T) {
 		<-v.Stale()
 		<-time.After(PinIdle)
 		v.Close()
-		<-time.After(time.Second)
+		<-time.After(3 * reclaimEvery)
 		if left := tableBytes(t, disk); left > loadedBytes/100 {
 			t.Errorf("%d bytes are left", left)
 		}
@@ -99,7 +101,7 @@ func TestSpaceComesBackWhenAViewIsClosedAfterAnHour(t *testing.T) {
 			disk := vfs.NewMem()
 			s := loaded(t, disk, size)
 			v := s.View()
-			for half := range 2 { // the second deletion comes after the reclaimer has stopped waiting for the view
+			for half := range 2 { // the second deletion comes after a compaction has kept the first for the view
 				b, rows := s.Batch(), loadedBytes/size/2
 				for i := range rows {
 					b.DeleteSized(rowKey(half*rows+i), size)
@@ -114,6 +116,183 @@ func TestSpaceComesBackWhenAViewIsClosedAfterAnHour(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Pebble itself compacts a table again only if a tenth of its rows are deletions.
+const fewLarge, manySmall, largeSize = 16, 400, loadedBytes / fewLarge
+
+// mixed returns a space of an engine with loadedBytes in few large rows, among many small ones.
+func mixed(t *testing.T, e *Engine) *Space {
+	t.Helper()
+	s := e.Space(store.GroupID{Keyspace: 7}, 1)
+	b := s.Batch()
+	for i := range manySmall {
+		b.Set(rowKey(i), noise(i, 20))
+	}
+	for i := range fewLarge {
+		b.Set(largeKey(i), noise(i, largeSize))
+	}
+	commit(t, b)
+	<-time.After(untilShrunk)
+	return s
+}
+
+func largeKey(i int) []byte { return fmt.Appendf(rowKey(manySmall/2), "/%02d", i) }
+
+// removals has the ways to remove the large rows of mixed.
+var removals = map[string]func(b *Batch){
+	"deleted": func(b *Batch) {
+		for i := range fewLarge {
+			b.DeleteSized(largeKey(i), largeSize)
+		}
+	},
+	"range": func(b *Batch) { b.DeleteRange(largeKey(0), largeKey(fewLarge)) },
+	"overwritten": func(b *Batch) {
+		for i := range fewLarge {
+			b.Set(largeKey(i), []byte("small"))
+		}
+	},
+}
+
+// removeLarge commits a removal. Only Pebble compacts overwritten rows, so it does that in its place.
+func removeLarge(t *testing.T, s *Space, how string) {
+	t.Helper()
+	b := s.Batch()
+	removals[how](b)
+	commit(t, b)
+	if how == "overwritten" {
+		must(s.e.db.Compact(t.Context(), allKeys.lo, allKeys.hi, true))
+	}
+}
+
+// checkOnlySmallRowsRemain checks the rows and the size of a space of mixed after a removal.
+func checkOnlySmallRowsRemain(t *testing.T, s *Space, disk vfs.FS, how string) {
+	t.Helper()
+	if left := tableBytes(t, disk); left > loadedBytes/10 {
+		t.Errorf("%s: %d bytes are left", how, left)
+	}
+	for i := range manySmall {
+		if row, _, err := s.Get(rowKey(i)); !bytes.Equal(row, noise(i, 20)) {
+			t.Fatalf("%s: row %d is %q, %v", how, i, row, err)
+		}
+	}
+}
+
+func TestSpaceComesBackAfterTheLastViewOfIt(t *testing.T) {
+	// Each function holds views for a while, of which only the first shows the rows.
+	for name, hold := range map[string]func(s *Space, first *View) (last *View){
+		"long": func(s *Space, first *View) *View {
+			<-time.After(6 * time.Minute)
+			first.Close()
+			return nil
+		},
+		"followed by a longer one": func(s *Space, first *View) *View {
+			<-time.After(6 * time.Minute)
+			next := s.View()
+			first.Close()
+			return next
+		},
+		"overlapping": func(s *Space, v *View) *View {
+			for range 20 {
+				next := s.View()
+				<-time.After(3 * reclaimEvery)
+				v.Close()
+				v = next
+			}
+			return v
+		},
+	} {
+		for how := range removals {
+			linktest.Bubble(t, func(t *testing.T) {
+				disk := vfs.NewMem()
+				s := mixed(t, inMemory(t, disk))
+				first := s.e.Space(store.GroupID{Keyspace: 8}, 1).View()
+				removeLarge(t, s, how)
+				if last := hold(s, first); last != nil {
+					defer last.Close()
+				}
+				<-time.After(3 * reclaimEvery)
+				checkOnlySmallRowsRemain(t, s, disk, name+" view, "+how)
+			})
+		}
+	}
+}
+
+func TestSpaceComesBackAfterAViewWhileOthersWrite(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s := mixed(t, inMemory(t, vfs.NewMem()))
+		v, other := s.View(), s.e.Space(store.GroupID{Keyspace: 8}, 1)
+		removeLarge(t, s, "deleted")
+		write := func(d time.Duration) {
+			for range d / reclaimEvery {
+				set(t, other, "k", string(make([]byte, 2*s.e.reclaim.least())))
+				<-time.After(reclaimEvery)
+			}
+		}
+		write(3 * time.Minute)
+		v.Close()
+		write(3 * reclaimEvery)
+		if left := s.e.GroupSize(s.group); left > loadedBytes/10 {
+			t.Errorf("%d bytes are left", left)
+		}
+	})
+}
+
+func TestSpaceComesBackAfterARestart(t *testing.T) {
+	for how := range removals {
+		for _, wait := range []time.Duration{0, 6 * time.Minute} { // before and after the first compaction
+			linktest.Bubble(t, func(t *testing.T) {
+				disk := vfs.NewCrashableMem()
+				s := mixed(t, inMemory(t, disk))
+				v := s.View()
+				defer v.Close()
+				removeLarge(t, s, how)
+				<-time.After(wait)
+
+				after := disk.CrashClone(vfs.CrashCloneCfg{})
+				s = inMemory(t, after).Space(s.group, 1)
+				<-time.After(3 * reclaimEvery)
+				checkOnlySmallRowsRemain(t, s, after, fmt.Sprint(how, " ", wait, " before"))
+			})
+		}
+	}
+}
+
+func TestOldValuesOfASingleRowAreRemoved(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		s := inMemory(t, disk).Space(store.GroupID{Keyspace: 7}, 1)
+		var views []*View
+		for i := range fewLarge {
+			set(t, s, "k", string(noise(i, largeSize)))
+			views = append(views, s.View())
+		}
+		<-time.After(2 * untilShrunk)
+		for _, v := range views {
+			v.Close()
+		}
+		<-time.After(3 * reclaimEvery)
+		row, _, err := s.Get([]byte("k"))
+		if left := tableBytes(t, disk); left > 2*largeSize || !bytes.Equal(row, noise(fewLarge-1, largeSize)) {
+			t.Errorf("%d bytes are left, and the row has %d; %v", left, len(row), err)
+		}
+	})
+}
+
+func TestOpenViewCausesNoRepeatedCompactions(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s := mixed(t, inMemory(t, vfs.NewMem()))
+		v := s.View()
+		defer v.Close()
+		removeLarge(t, s, "deleted")
+		<-time.After(2 * untilShrunk)
+		before := s.e.db.Metrics().Compact.Count
+		<-time.After(10 * time.Minute)
+		row, _, err := v.Get(largeKey(0))
+		if more := s.e.db.Metrics().Compact.Count - before; more > 0 || len(row) != largeSize {
+			t.Errorf("%d more compactions, and the view has a row of %d bytes; %v", more, len(row), err)
+		}
+	})
 }
 
 func TestFewDeletesCauseNoCompaction(t *testing.T) {

@@ -170,17 +170,26 @@ func checkSize(disk vfs.FS, path string, size uint64) error {
 
 // readTable reads all blocks of a table, which verifies their checksums.
 func readTable(ctx context.Context, disk vfs.FS, path string, opts sstable.ReaderOptions) error {
-	f, err := disk.Open(path)
+	r, err := openTable(ctx, disk, path, opts)
 	if err != nil {
 		return err
 	}
+	return errors.Join(r.ValidateBlockChecksums(), r.Close())
+}
+
+// openTable returns a reader of a table, which the caller must close.
+func openTable(ctx context.Context, disk vfs.FS, path string, opts sstable.ReaderOptions) (*sstable.Reader, error) {
+	f, err := disk.Open(path)
+	if err != nil {
+		return nil, err
+	}
 	readable, err := sstable.NewSimpleReadable(f)
 	if err != nil {
-		return errors.Join(err, f.Close())
+		return nil, errors.Join(err, f.Close())
 	}
 	r, err := sstable.NewReader(ctx, readable, opts)
 	if err != nil {
-		return errors.Join(err, f.Close())
+		return nil, errors.Join(err, f.Close())
 	}
-	return errors.Join(r.ValidateBlockChecksums(), r.Close())
+	return r, nil
 }

@@ -23,8 +23,7 @@ type View struct {
 
 // View returns a view of the space as it is now.
 func (s *Space) View() *View {
-	v := &View{s: s, commit: s.e.rows.visible.Load(), epoch: s.e.reclaim.views.Load()}
-	v.epoch.open.Add(1)
+	v := &View{s: s, commit: s.e.rows.visible.Load(), epoch: s.e.reclaim.views.enter()}
 	v.snap = s.e.db.newSnapshot() // after commit is read, so that it includes that commit
 	v.refs.Store(1)
 	return v
