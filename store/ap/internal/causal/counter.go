@@ -85,7 +85,7 @@ func count(siblings []Sibling, w Write) []Sibling {
 		return w.Count.Fold.apply(put(next, increment(next, w)))
 	}
 	for i, d := range w.Supersedes {
-		at := slices.IndexFunc(next, func(s Sibling) bool { return s.Dot.Actor == d.Actor })
+		at := ofActor(next, d.Actor)
 		if at < 0 || next[at].Sum.Base >= d.N {
 			continue // another delete has removed at least as much
 		}
@@ -103,7 +103,7 @@ func increment(siblings []Sibling, w Write) Sibling {
 	if len(w.Supersedes) > 0 {
 		before := w.Count.Totals[0]
 		sum = Sum{Total: before + w.Count.Delta, Base: w.Supersedes[0].N, Off: before}
-		if i := slices.IndexFunc(siblings, func(s Sibling) bool { return s.Dot.Actor == w.Dot.Actor }); i >= 0 {
+		if i := ofActor(siblings, w.Dot.Actor); i >= 0 {
 			had := siblings[i].Sum
 			sum.Base, sum.Off, sum.By = had.Base, had.Off, had.By
 		}
@@ -129,7 +129,7 @@ func counter(siblings []Sibling) bool { return len(siblings) > 0 && siblings[0].
 func mergeCounter(local []Sibling, have Writes, remote []Sibling, theirs Writes) []Sibling {
 	var merged []Sibling
 	for _, s := range local {
-		i := slices.IndexFunc(remote, func(r Sibling) bool { return r.Dot.Actor == s.Dot.Actor })
+		i := ofActor(remote, s.Dot.Actor)
 		switch {
 		case i >= 0:
 			merged = append(merged, s.join(remote[i]))
@@ -138,8 +138,7 @@ func mergeCounter(local []Sibling, have Writes, remote []Sibling, theirs Writes)
 		}
 	}
 	for _, s := range remote {
-		known := slices.ContainsFunc(local, func(l Sibling) bool { return l.Dot.Actor == s.Dot.Actor })
-		if !known && !have.Has(s.Dot) {
+		if ofActor(local, s.Dot.Actor) < 0 && !have.Has(s.Dot) {
 			merged = append(merged, s)
 		}
 	}

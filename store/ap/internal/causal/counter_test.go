@@ -127,7 +127,7 @@ func (m *countModel) apply(r *countReplica, w *countWrite) {
 	if m.foldAtOnce && w.Delete {
 		applied.Supersedes, applied.Count = nil, &Count{}
 		for i, d := range w.Supersedes {
-			if holds(r.siblings, d) {
+			if Holds(r.siblings, d) {
 				applied.Supersedes, applied.Count.Totals = append(applied.Supersedes, d), append(applied.Count.Totals, w.Count.Totals[i])
 			}
 		}

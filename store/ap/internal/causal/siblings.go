@@ -3,6 +3,7 @@ package causal
 import (
 	"cmp"
 	"slices"
+	"sort"
 )
 
 // Sibling is one value of a key that no applied write has superseded.
@@ -29,6 +30,23 @@ type Write struct {
 	Deadline   uint64 // of the sibling that the write adds
 }
 
+// DotSet is a list of dots in dot order.
+type DotSet []Dot
+
+// SetOf returns the set of the dots. It may share memory with them.
+func SetOf(dots []Dot) DotSet {
+	if slices.IsSortedFunc(dots, Dot.Compare) {
+		return dots
+	}
+	return slices.SortedFunc(slices.Values(dots), Dot.Compare)
+}
+
+// Has reports whether d is in the set.
+func (set DotSet) Has(d Dot) bool {
+	_, found := slices.BinarySearchFunc(set, d, Dot.Compare)
+	return found
+}
+
 // Apply returns the siblings after w, in dot order. It does not change its arguments. The result
 // shares values with them.
 func Apply(siblings []Sibling, w Write) []Sibling {
@@ -36,8 +54,9 @@ func Apply(siblings []Sibling, w Write) []Sibling {
 		return count(siblings, w)
 	}
 	next := make([]Sibling, 0, max(1, len(siblings)+1-len(w.Supersedes)))
+	superseded := SetOf(w.Supersedes)
 	for _, s := range siblings {
-		if !slices.Contains(w.Supersedes, s.Dot) {
+		if !superseded.Has(s.Dot) {
 			next = append(next, s)
 		}
 	}
@@ -49,7 +68,7 @@ func Apply(siblings []Sibling, w Write) []Sibling {
 
 // insert adds the value of w to siblings that are in dot order.
 func insert(siblings []Sibling, w *Write) []Sibling {
-	at, _ := slices.BinarySearchFunc(siblings, w.Dot, func(s Sibling, d Dot) int { return s.Dot.Compare(d) })
+	at := search(siblings, w.Dot)
 	return slices.Insert(siblings, at, Sibling{Dot: w.Dot, Stamp: w.Stamp, Field: w.Field, Value: w.Value, Deadline: w.Deadline})
 }
 
@@ -144,8 +163,8 @@ func ContextOf(dots []Dot) Context {
 // Writes is a [Vector] or a [History].
 type Writes interface{ Has(Dot) bool }
 
-// Merge returns the siblings of a key, in dot order, after the writes of two replicas. This replica
-// holds local and has applied have. The other one holds remote and has applied theirs.
+// Merge returns the siblings of a key after the writes of two replicas. This replica holds local and has
+// applied have. The other one holds remote and has applied theirs. All siblings are in dot order.
 //
 // Merge needs no log. If only one side has a sibling, there are two cases. If the other side's
 // vector includes the sibling's write, the sibling was superseded there, and is dropped. If not,
@@ -161,12 +180,12 @@ func Merge[W Writes](local []Sibling, have W, remote []Sibling, theirs W) []Sibl
 	}
 	merged := make([]Sibling, 0, len(local)+len(remote))
 	for _, s := range local {
-		if holds(remote, s.Dot) || !theirs.Has(s.Dot) {
+		if Holds(remote, s.Dot) || !theirs.Has(s.Dot) {
 			merged = append(merged, s)
 		}
 	}
 	for _, s := range remote {
-		if !have.Has(s.Dot) && !holds(local, s.Dot) {
+		if !have.Has(s.Dot) && !Holds(local, s.Dot) {
 			merged = append(merged, s)
 		}
 	}
@@ -174,6 +193,22 @@ func Merge[W Writes](local []Sibling, have W, remote []Sibling, theirs W) []Sibl
 	return merged
 }
 
-func holds(siblings []Sibling, d Dot) bool {
-	return slices.ContainsFunc(siblings, func(s Sibling) bool { return s.Dot == d })
+// Holds reports whether one of the siblings, which are in dot order, has the dot d.
+func Holds(siblings []Sibling, d Dot) bool {
+	i := search(siblings, d)
+	return i < len(siblings) && siblings[i].Dot == d
+}
+
+// search returns the index of the first sibling whose dot is not below d.
+func search(siblings []Sibling, d Dot) int {
+	return sort.Search(len(siblings), func(i int) bool { return siblings[i].Dot.Compare(d) >= 0 })
+}
+
+// ofActor returns the index of the first sibling of an actor, or -1.
+func ofActor(siblings []Sibling, a Actor) int {
+	i := search(siblings, Dot{Actor: a})
+	if i == len(siblings) || siblings[i].Dot.Actor != a {
+		return -1
+	}
+	return i
 }

@@ -231,6 +231,11 @@ func ProtoDot(d causal.Dot) *logpb.Dot {
 
 // AppendSiblings appends the encoding of siblings, a logpb.Siblings, to b.
 func AppendSiblings(b []byte, siblings []causal.Sibling) []byte {
+	size := 0
+	for i := range siblings {
+		size += 40 + len(siblings[i].Field) + len(siblings[i].Value)
+	}
+	b = slices.Grow(b, size)
 	for _, s := range siblings {
 		var start, sum int
 		b, start = wire.Begin(b, 1)
@@ -273,7 +278,40 @@ func DecodeSiblings(b []byte) ([]causal.Sibling, error) {
 		only.Value = bytes.Clone(only.Value)
 		return []causal.Sibling{only}, nil
 	}
+	if siblings, ok := decodeValues(b); ok {
+		return siblings, nil
+	}
 	return decodeAnySiblings(b)
+}
+
+// decodeValues decodes siblings without reflection, which would copy each value twice. It returns false for those of a
+// counter, and for unusual input.
+func decodeValues(b []byte) ([]causal.Sibling, bool) {
+	row := wire.NewReader(b)
+	siblings := make([]causal.Sibling, row.Count(1))
+	for i := range siblings {
+		r := wire.NewReader(row.Bytes(1))
+		siblings[i] = causal.Sibling{
+			Dot: readDot(&r), Stamp: causal.Stamp(r.Fixed(3)), Value: append([]byte{}, r.Bytes(4)...), Field: r.Text(8), Deadline: r.Uint(20),
+		}
+		if !r.Done() || siblings[i].Deadline > maxDeadline {
+			return nil, false
+		}
+	}
+	return siblings, row.Done()
+}
+
+// DecodeNames is DecodeSiblings for a caller that needs no value. It copies none if there is one sibling.
+func DecodeNames(b []byte) ([]causal.Sibling, error) {
+	row := wire.NewReader(b)
+	r := wire.NewReader(row.Bytes(1))
+	only := causal.Sibling{Dot: readDot(&r), Stamp: causal.Stamp(r.Fixed(3))}
+	r.Bytes(4)
+	only.Deadline = r.Uint(20)
+	if row.Done() && r.Done() && only.Dot.N != 0 && only.Deadline <= maxDeadline {
+		return []causal.Sibling{only}, nil
+	}
+	return DecodeSiblings(b)
 }
 
 // PeekSibling decodes the row of a key that has one value without a field or a TTL, as most keys do. It

@@ -176,5 +176,6 @@ func FuzzSiblingsAreDecodedAsByProtobuf(f *testing.F) {
 		if (err == nil) != (wantErr == nil) || !reflect.DeepEqual(got, want) {
 			t.Fatalf("%x is decoded as %+v, %v; want %+v, %v", row, got, err, want, wantErr)
 		}
-	}, &logpb.Siblings{Siblings: []*logpb.Sibling{{Actor: 1, Number: 2, Stamp: 3, Value: []byte("v")}}})
+	}, &logpb.Siblings{Siblings: []*logpb.Sibling{{Actor: 1, Number: 2, Stamp: 3, Value: []byte("v")}}},
+		&logpb.Siblings{Siblings: []*logpb.Sibling{{Actor: 1, Number: 2, Stamp: 3, Value: []byte("v"), Field: "f", DeadlineMs: 4}, {Actor: 5}}})
 }
