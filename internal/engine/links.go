@@ -5,11 +5,8 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
-
-	"github.com/dialkv/dialkv/store"
 )
 
 // Link says that Size bytes of a row, from the offset At, are a large value that is stored already.
@@ -136,69 +133,20 @@ func Hollow(row []byte) ([]byte, []Link, error) {
 	return assemble(nil, row, func(Link, []byte) error { return nil })
 }
 
-// Skippable reports whether a row is linked, and skip returns true for it. skip gets the row with arbitrary bytes in
-// place of its values, and must not keep it. Skippable reads nothing.
-func Skippable(row []byte, skip func(hollow []byte) bool) bool {
+// Peek calls use with the result of Hollow, except that the values are arbitrary bytes. use must not keep the row. The cost
+// does not depend on the size of the values.
+func Peek(row []byte, use func(hollow []byte, links []Link) error) error {
 	if !isLinked(row) {
-		return false
+		return use(row, nil)
 	}
 	buffer := expansions.Get().(*[]byte)
 	defer expansions.Put(buffer)
-	hollow, _, err := assemble(*buffer, row, func(Link, []byte) error { return nil })
+	hollow, links, err := assemble(*buffer, row, func(Link, []byte) error { return nil })
 	if err != nil {
-		return false // expanding the row reports that
+		return err
 	}
 	*buffer = hollow
-	return skip(hollow)
-}
-
-// LargeRow is the size above which only a few linked rows are read at a time.
-const LargeRow = 64 << 10
-
-// A read of a large row for a client waits for its turn for readPatience. Each has a goroutine with a large stack, so
-// only waitersPerTurn may wait for each slot of Engine.largeReads.
-const (
-	readPatience   = 400 * time.Millisecond
-	waitersPerTurn = 128
-)
-
-func tooManyLargeReads() error {
-	return &store.Error{Code: store.Overloaded, Reason: store.NoMemory, Msg: "too many large values are being read", RetryAfter: readPatience / 2}
-}
-
-// needsTurn reports whether a row is linked, and larger than LargeRow with its values.
-func needsTurn(row []byte) bool {
-	if !isLinked(row) {
-		return false
-	}
-	_, _, size, _ := parseLinks(row) // expanding the row reports an error
-	return size > LargeRow
-}
-
-// inTurn calls read for a linked row. It limits how many large rows are read at a time, and so the memory of responses
-// that no budget counts yet. If mayFail is set, it returns Overloaded instead of waiting for long or behind many others.
-//
-// The caller must have no iterator or value of Pebble open. Each keeps the memtables of its moment in memory, even after
-// they are flushed, so a queue of readers would hold all that is written while they wait.
-func (e *Engine) inTurn(row []byte, mayFail bool, read func() error) error {
-	if !needsTurn(row) {
-		return read()
-	}
-	var expired <-chan time.Time
-	if mayFail {
-		defer e.largeReaders.Add(-1)
-		if e.largeReaders.Add(1) > int64((1+waitersPerTurn)*cap(e.largeReads)) {
-			return tooManyLargeReads()
-		}
-		expired = time.After(readPatience)
-	}
-	select {
-	case e.largeReads <- struct{}{}:
-		defer func() { <-e.largeReads }()
-	case <-expired:
-		return tooManyLargeReads()
-	}
-	return read()
+	return use(hollow, links)
 }
 
 // expand returns a linked row with its values, in the memory of buffer.
@@ -237,14 +185,14 @@ func (v *View) Expand(row []byte) ([]byte, error) {
 }
 
 // ExpandAll yields the rows of a scan of the view with their linked values, which are valid until the
-// next step. An error ends the sequence and is stored in *failed.
+// next step. An error ends the sequence and is stored in *failed. It takes no turn, so requests of clients use a Reader.
 func (v *View) ExpandAll(rows iter.Seq2[[]byte, []byte], failed *error) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, row []byte) bool) {
 		var buffer []byte
 		for key, row := range rows {
 			if isLinked(row) {
-				read := func() (err error) { buffer, err = v.s.expand(v.snap, buffer, row); return err }
-				if err := v.s.e.inTurn(row, false, read); err != nil {
+				var err error
+				if buffer, err = v.s.expand(v.snap, buffer, row); err != nil {
 					*failed = err
 					return
 				}

@@ -11,12 +11,12 @@ import (
 // is nil, it continues to the end of the space. The slices are valid until the next step. An error
 // ends the sequence and is stored in *failed.
 func (v *View) Scan(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
-	return v.scanRows(lo, hi, false, failed)
+	return iterate(v, lo, hi, false, failed, rowIterator.ValueAndErr)
 }
 
 // ScanBack yields the same pairs as Scan, from the last to the first.
 func (v *View) ScanBack(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
-	return v.scanRows(lo, hi, true, failed)
+	return iterate(v, lo, hi, true, failed, rowIterator.ValueAndErr)
 }
 
 // Keys yields the same keys as Scan, with the sizes of their rows. It does not read large rows.
@@ -32,34 +32,6 @@ func (v *View) Last(hi []byte) (key, value []byte, ok bool, err error) {
 		break
 	}
 	return key, value, ok && err == nil, err
-}
-
-// scanRows implements Scan and ScanBack. It closes its iterator before it yields a row with large linked values, because
-// the caller may then wait for its turn to read them: see inTurn.
-func (v *View) scanRows(lo, hi []byte, back bool, failed *error) iter.Seq2[[]byte, []byte] {
-	return func(yield func(key, row []byte) bool) {
-		rest := keyRange{lo, hi}
-		for {
-			var largeKey, largeRow []byte
-			for key, row := range iterate(v, rest.lo, rest.hi, back, failed, rowIterator.ValueAndErr) {
-				if needsTurn(row) {
-					largeKey, largeRow = bytes.Clone(key), bytes.Clone(row)
-					break
-				}
-				if !yield(key, row) {
-					return
-				}
-			}
-			if largeRow == nil || *failed != nil || !yield(largeKey, largeRow) {
-				return
-			}
-			if back {
-				rest.hi = largeKey
-			} else {
-				rest.lo = successor(largeKey)
-			}
-		}
-	}
 }
 
 func iterate[V any](v *View, lo, hi []byte, back bool, failed *error, read func(rowIterator) (V, error)) iter.Seq2[[]byte, V] {

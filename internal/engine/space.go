@@ -20,6 +20,8 @@ type Space struct {
 	hash   spaceHash
 
 	searches atomic.Uint64 // of its views, that the reclaimer has not been told of
+	// hasLargeRows is set once a get has found a stored row above LargeRow.
+	hasLargeRows atomic.Bool
 }
 
 // groupPrefixSize is the length of the prefix that all spaces of a group share.
@@ -96,6 +98,7 @@ type Batch struct {
 	s       *Space
 	b       rowBatch
 	deleted []garbage
+	hasTurn bool
 }
 
 // Batch returns an empty batch. It must be committed or closed.
@@ -195,6 +198,10 @@ func (b *Batch) Close() {
 	if b.b != nil {
 		b.b.release()
 		b.b = nil
+	}
+	if b.hasTurn {
+		b.hasTurn = false
+		<-b.s.e.largeBatches
 	}
 }
 

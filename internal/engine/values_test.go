@@ -2,19 +2,13 @@ package engine
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
-	"fmt"
-	"iter"
 	"slices"
-	"sync"
 	"testing"
-	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -49,136 +43,6 @@ func appendEntry(t *testing.T, s *Space, index uint64, message []byte) {
 	b.SetValues(message, links)
 	b.SetLinked([]byte("entry"), message, links)
 	commit(t, b)
-}
-
-func TestExcessReadsOfLargeRowsAreRejected(t *testing.T) {
-	e := inMemory(t, vfs.NewMem())
-	s := e.Space(store.GroupID{Keyspace: 7}, 1)
-	appendEntry(t, s, 1, field(1, make([]byte, 100_000)))
-	v := s.View()
-	defer v.Close()
-	reading := -1
-	var nest func([]byte) error
-	nest = func([]byte) (err error) {
-		if reading++; reading <= cap(e.largeReads) {
-			_, err = v.Decode([]byte("entry"), nest)
-		}
-		return err
-	}
-	if err := nest(nil); !errors.Is(err, store.Overloaded) || reading != cap(e.largeReads) || len(e.largeReads) > 0 {
-		t.Errorf("%d reads were in progress, %d slots remain taken, and the next read returned %v", reading, len(e.largeReads), err)
-	}
-}
-
-func TestOnlySoManyReadsWaitForTheirTurn(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		const slots, excess = 2, 10
-		e := &Engine{largeReads: make(chan struct{}, slots)}
-		row := binary.AppendUvarint([]byte{linkTag, 1, 0}, 100_000)
-		row = append(row, 1, 0)
-		proceed, results := make(chan struct{}), make(chan error, 1000)
-		for range slots*(1+waitersPerTurn) + excess {
-			go func() {
-				results <- e.inTurn(row, true, func() error {
-					<-proceed
-					return nil
-				})
-			}()
-		}
-		synctest.Wait()
-		for range excess {
-			if err := <-results; !errors.Is(err, store.Overloaded) {
-				t.Errorf("an excess read returned %v", err)
-			}
-		}
-		close(proceed)
-		for range slots * (1 + waitersPerTurn) {
-			if err := <-results; err != nil {
-				t.Fatalf("a waiting read returned %v", err)
-			}
-		}
-	})
-}
-
-func TestReadsThatWaitForTheirTurnHoldNoMemtables(t *testing.T) {
-	scan := func(v *View, rows func(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte]) (err error) {
-		for range v.ExpandAll(rows(nil, nil, &err), &err) {
-		}
-		return err
-	}
-	for name, read := range map[string]func(*View) error{
-		"Scan":     func(v *View) error { return scan(v, v.Scan) },
-		"ScanBack": func(v *View) error { return scan(v, v.ScanBack) },
-		"Decode": func(v *View) error {
-			_, err := v.Decode([]byte("entry"), func([]byte) error { return nil })
-			return err
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			linktest.Bubble(t, func(t *testing.T) {
-				e := inMemory(t, vfs.NewMem())
-				s := e.Space(store.GroupID{Keyspace: 7}, 1)
-				for range cap(e.largeReads) {
-					e.largeReads <- struct{}{}
-				}
-				var readers sync.WaitGroup
-				for index := range uint64(10) {
-					appendEntry(t, s, index+1, field(1, make([]byte, 100_000)))
-					v := s.View()
-					readers.Go(func() {
-						defer v.Close()
-						if err := read(v); err != nil {
-							t.Error(err)
-						}
-					})
-					synctest.Wait()
-					if err := e.db.Flush(); err != nil {
-						t.Error(err)
-					}
-				}
-				synctest.Wait()
-				if n := e.db.Metrics().MemTable.ZombieCount; n > 1 { // Pebble keeps one for reuse
-					t.Errorf("%d flushed memtables are still in memory", n)
-				}
-				for range cap(e.largeReads) {
-					<-e.largeReads
-				}
-				readers.Wait()
-			})
-		})
-	}
-}
-
-// A scan opens a new iterator after each large row.
-func TestScanYieldsEveryMixOfLargeAndSmallRows(t *testing.T) {
-	e := inMemory(t, vfs.NewMem())
-	keys := []string{"", "a", "a\x00", "b"}
-	for mix := range uint64(1) << len(keys) {
-		s := e.Space(store.GroupID{Keyspace: 7 + mix}, 1)
-		b := s.Batch()
-		var want []string
-		for i, key := range keys {
-			row := field(1, make([]byte, (mix>>i&1)*LargeRow+uint64(i)))
-			links := testFields.Links(row, uint64(i+1))
-			b.SetValues(row, links)
-			b.SetLinked([]byte(key), row, links)
-			want = append(want, fmt.Sprintf("%q: %d", key, len(row)))
-		}
-		commit(t, b)
-		v := s.View()
-		for _, rows := range []func(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte]{v.Scan, v.ScanBack} {
-			var got []string
-			var err error
-			for key, row := range v.ExpandAll(rows(nil, nil, &err), &err) {
-				got = append(got, fmt.Sprintf("%q: %d", key, len(row)))
-			}
-			if err != nil || !slices.Equal(got, want) {
-				t.Errorf("the scan yields %v, %v; want %v", got, err, want)
-			}
-			slices.Reverse(want)
-		}
-		v.Close()
-	}
 }
 
 func TestLinkedRowReadsWhole(t *testing.T) {

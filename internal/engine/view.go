@@ -58,13 +58,27 @@ func (v *View) Close() {
 // Get returns a copy of the value of key, and whether there is one.
 func (v *View) Get(key []byte) ([]byte, bool, error) { return v.s.e.getCopy(v.snap, v.s.key(key)) }
 
-// expansions holds buffers for the rows that Decode expands.
+// expansions holds buffers for the rows that are expanded.
 var expansions = sync.Pool{New: func() any { return new([]byte) }}
 
 // Decode calls decode with the value of key, if there is one, and returns its error. A linked row is
 // expanded first. decode must not keep or change the value. Rows that are read often in this way are
 // cached. A large row may fail with Overloaded.
 func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, err error) {
+	r := Reader{v: v}
+	defer r.close()
+	if found, err = r.Decode(key, decode); !errors.Is(err, ErrNoTurn) {
+		return found, err
+	}
+	if err := r.awaitTurnBriefly(); err != nil {
+		return false, err
+	}
+	return r.Decode(key, decode)
+}
+
+// Decode is View.Decode, except that a large row may fail with ErrNoTurn.
+func (r *Reader) Decode(key []byte, decode func(value []byte) error) (found bool, err error) {
+	v := r.v
 	full := append(append(make([]byte, 0, 128), v.s.prefix...), key...)
 	rows := v.s.e.rows
 	commit := rows.effectiveCommit(v.s.hash, v.commit)
@@ -82,8 +96,7 @@ func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, 
 		return decode(whole)
 	}
 	if !cached {
-		v.s.noteSearches(1)
-		found, err = v.s.e.get(v.snap, bytes.Clone(full), func(stored []byte) error { // the clone lets full stay on the stack
+		found, err = r.get(bytes.Clone(full), func(stored []byte) error { // the clone lets full stay on the stack
 			if isLinked(stored) {
 				row = bytes.Clone(stored)
 				return nil
@@ -94,14 +107,11 @@ func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, 
 			return found, err
 		}
 	}
-	return true, v.s.e.inTurn(row, true, func() (err error) {
-		buffer := expansions.Get().(*[]byte)
-		defer expansions.Put(buffer)
-		if *buffer, err = v.s.expand(v.snap, *buffer, row); err != nil {
-			return err
-		}
-		return decodeWhole(row, *buffer)
-	})
+	whole, err := r.Expand(row)
+	if err != nil {
+		return true, err
+	}
+	return true, decodeWhole(row, whole)
 }
 
 // get calls use with the value of one of the engine's keys, if there is one, and returns its error.
@@ -134,6 +144,9 @@ func (e *Engine) getCopy(from rowGetter, key []byte) (own []byte, found bool, er
 // unread returns the error for a failed read. Damage fails the engine: Pebble itself reports only that
 // of tables.
 func (e *Engine) unread(op string, err error) error {
+	if err == ErrNoTurn {
+		return err
+	}
 	if pebble.IsCorruptionError(err) {
 		err = fmt.Errorf("%s: %w", op, e.locate(err))
 		e.failed(err)

@@ -8,13 +8,46 @@
 // key up in an index, and wakes the feeds that have it. It also tells them how far they may skip.
 package feed
 
-import "github.com/dialkv/dialkv/store"
+import (
+	"github.com/dialkv/dialkv/internal/feed/keyindex"
+	"github.com/dialkv/dialkv/internal/sys/stall"
+	"github.com/dialkv/dialkv/store"
+)
 
 // A Read of a Cursor ends when it has reached one of these limits.
 const (
 	BatchChanges = 256
 	BatchBytes   = 1 << 20 // of log entries; a single one may be larger
+	// ChangeBytes limits the size of the changes, unless there is only one. No budget counts them until they are sent. A
+	// message with them takes a second at 256 kbit/s.
+	ChangeBytes = 2 * stall.Large
 )
+
+// Batch collects the changes of one Read.
+type Batch struct {
+	Changes []store.Change
+	size    int // of Changes
+	read    int // bytes of log entries
+}
+
+// Fits reports whether a change with the events may be added.
+func (b *Batch) Fits(events []store.Event) bool {
+	return len(b.Changes) == 0 || b.size+keyindex.Size(events) <= ChangeBytes
+}
+
+// Add adds a change.
+func (b *Batch) Add(c store.Change) {
+	b.Changes = append(b.Changes, c)
+	b.size += keyindex.Size(c.Events)
+}
+
+// Pass counts n bytes of the log.
+func (b *Batch) Pass(n int) { b.read += n }
+
+// Full reports whether the batch has reached a limit.
+func (b *Batch) Full() bool {
+	return len(b.Changes) >= BatchChanges || b.size >= ChangeBytes || b.read >= BatchBytes
+}
 
 // Cursor is a position in the log of a replica. Its methods do not wait, and it holds no resources between
 // two calls. One goroutine at a time may use it.

@@ -115,7 +115,7 @@ func (f *Feed) Reached(w *Watch) bool {
 }
 
 // joinBatches limits how far a watch that joins may be behind, because the feed waits for it.
-const joinBatches = 16
+const joinBatches = BatchBytes / ChangeBytes
 
 // Join adds the range of an unused watch, and returns its changes up to the position of the feed. It returns
 // false if the watch is too far behind or fails; w must not be used again in any case. The feed must have

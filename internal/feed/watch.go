@@ -40,6 +40,7 @@ func (w *Watch) Next(ctx context.Context) (store.Change, error) {
 		return store.Change{}, w.err
 	}
 	c := w.queue[0]
+	w.queue[0] = store.Change{} // or an idle watch would keep its last values
 	w.queue = w.queue[1:]
 	return c, nil
 }

@@ -13,6 +13,8 @@ const (
 	// MaxBytes is the size in bytes at which a page ends early, with Next set. A page has at least
 	// one item, whatever its size.
 	MaxBytes = 1 << 20
+	// maxRead is the size in bytes of the rows after which a page without values ends early.
+	maxRead = 16 << 20
 	// maxChunk is the size in bytes of the largest allocation that several keys or values share.
 	maxChunk = 8 << 10
 )
@@ -21,13 +23,14 @@ const (
 // "" if there is no next page. add may keep the key, but not the row.
 func Page(q store.Query, rows Rows, add func(c *Collector, key string, row []byte) error) (page store.Page, next string, err error) {
 	c := &Collector{limit: q.Limit}
-	size, last, most := 0, "", int(min(cmp.Or(q.PageBytes, MaxBytes), MaxBytes))
+	size, read, last, most := 0, 0, "", int(min(cmp.Or(q.PageBytes, MaxBytes), MaxBytes))
 	for name, row := range rows(&err) {
 		key := c.copyKey(name)
-		if size += len(key); !q.KeysOnly {
+		if size += len(key); !q.KeysOnly || q.Siblings { // siblings come with their values
 			size += len(row)
 		}
-		if n := len(c.items) + len(c.leases); n == q.Limit || n > 0 && size > most {
+		read += len(row)
+		if n := len(c.items) + len(c.leases); n == q.Limit || (n > 0 && (size > most || read > maxRead)) {
 			if next = last; !q.Reverse {
 				next = key
 			}

@@ -147,3 +147,16 @@ func TestItemsOfAPageShareNoBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestPageWithoutValuesEndsAfterManyBytesOfRows(t *testing.T) {
+	const fit = maxRead / store.MaxValue
+	for _, keys := range []int{fit, fit + 1} {
+		page, next, err := Page(store.Query{Limit: store.MaxPage, KeysOnly: true}, numbered(keys, store.MaxValue), func(c *Collector, key string, _ []byte) error {
+			c.AddItem(store.Item{Key: key})
+			return nil
+		})
+		if len(page.Items) != fit || (next != "") != (keys > fit) || err != nil {
+			t.Errorf("of %d keys, the page has %d and ends at %q: %v", keys, len(page.Items), next, err)
+		}
+	}
+}

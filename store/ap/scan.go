@@ -38,14 +38,24 @@ func (r *Replica) scan(ctx context.Context, v *state.View, q store.Query, keys s
 		page.Count, next, err = r.count(ctx, v, q.CountStep, keys)
 		return page, next, err
 	}
+	err = v.Read(ctx, func(rows state.Reader) (err error) {
+		page, next, err = r.list(rows, q, keys)
+		return err
+	})
+	return page, next, err
+}
+
+// list is scan for a query that does not count.
+func (r *Replica) list(rows state.Reader, q store.Query, keys scan.Range) (page store.Page, next string, err error) {
+	keysSuffice := q.KeysOnly && !q.Siblings && r.cfg.Policy != store.Counter // the row of a deleted counter may still exist
 	showsStoredValues := !q.Siblings && (r.cfg.Policy == store.LWW || r.cfg.Policy == store.Siblings)
-	return scan.Page(q, v.Rows(keys), func(page *scan.Collector, key string, row []byte) error {
+	return scan.Page(q, rows.Rows(keys, keysSuffice), func(page *scan.Collector, key string, row []byte) error {
+		if keysSuffice {
+			page.AddItem(store.Item{Key: key})
+			return nil
+		}
 		if only, ok := codec.PeekSibling(row); ok && showsStoredValues {
-			item := store.Item{Key: key}
-			if !q.KeysOnly {
-				item.Values = page.Values(only.Value)
-			}
-			page.AddItem(item)
+			page.AddItem(store.Item{Key: key, Values: page.Values(only.Value)})
 			return nil
 		}
 		item, found, err := r.present.item(key, row, q.Siblings)

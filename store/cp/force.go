@@ -70,7 +70,7 @@ func ScanStopped(cfg Config, prefix string) (items []store.Item, err error) {
 		r.machine.Start()
 		defer r.machine.Close()
 		for q := (store.Query{Prefix: prefix, Limit: store.MaxPage}); ; {
-			page, more, err := r.machine.Current().List(q, q.Page)
+			page, more, err := r.machine.Current().List(context.Background(), q, q.Page)
 			items = append(items, page.Items...)
 			if err != nil || more == "" {
 				return Held{}, err

@@ -217,41 +217,56 @@ func (c *cursor) Read(f feed.Filter, until uint64) ([]store.Change, <-chan struc
 }
 
 // readView returns one batch of the changes up to a revision of the view.
-func (c *cursor) readView(v *kvstate.View, f feed.Filter, until uint64) (changes []store.Change, _ error) {
-	history := v.ChangesOf(f.Matches, c.next)
+func (c *cursor) readView(v *kvstate.View, f feed.Filter, until uint64) ([]store.Change, error) {
+	var batch feed.Batch
+	var err error
 	if c.next > v.Since {
-		history = recentFrom(v, c.next)
+		err = c.collect(&batch, v, recentFrom(v, c.next), f, until)
+		return batch.Changes, err
 	}
-	count, size := 0, 0
+	err = v.Read(context.Background(), func(r *engine.Reader) error {
+		err := c.collect(&batch, v, v.ChangesOf(r, f.Matches, c.next), f, until)
+		if errors.Is(err, engine.ErrNoTurn) && len(batch.Changes) > 0 {
+			return nil // the next Read waits
+		}
+		return err
+	})
+	return batch.Changes, err
+}
+
+// collect moves through the history until the batch is full.
+func (c *cursor) collect(batch *feed.Batch, v *kvstate.View, history iter.Seq2[kvstate.Change, error], f feed.Filter, until uint64) error {
+	count := 0
 	for row, err := range history {
-		switch {
-		case err != nil:
-			c.group.Fail(err)
-			return changes, err
-		case row.Revision > until:
-			c.next = until + 1
-			return changes, nil
-		case count == feed.BatchChanges || size >= feed.BatchBytes:
-			return changes, nil
-		}
-		change, err := c.changeOf(v, row, f)
 		if err != nil {
-			return changes, err
+			if !errors.Is(err, engine.ErrNoTurn) {
+				c.group.Fail(err)
+			}
+			return err
 		}
-		if change.Events != nil {
-			changes = append(changes, change)
+		if row.Revision > until {
+			break
+		}
+		events, err := eventsOf(row, f)
+		if err != nil {
+			return err
+		}
+		if events != nil {
+			if !batch.Fits(events) {
+				return nil
+			}
+			batch.Add(c.changeOf(v, row.Revision, events))
+		}
+		for _, e := range row.Events {
+			batch.Pass(len(e.Key) + len(e.Value))
 		}
 		c.next, count = row.Revision+1, count+1
-		before := size
-		for _, e := range row.Events {
-			size += len(e.Key) + len(e.Value)
-		}
-		if size-before > engine.LargeRow && c.next <= until {
-			return changes, nil // it would otherwise hold this change while it waits for its turn to read the next
+		if count == feed.BatchChanges || batch.Full() {
+			return nil
 		}
 	}
 	c.next = until + 1
-	return changes, nil
+	return nil
 }
 
 // recentFrom is like ChangesFrom, for the changes that the view has in memory.
@@ -265,24 +280,25 @@ func recentFrom(v *kvstate.View, revision uint64) iter.Seq2[kvstate.Change, erro
 	}
 }
 
-// changeOf returns those parts of a change that pass the filter. The result has no events if none does.
-func (c *cursor) changeOf(v *kvstate.View, row kvstate.Change, f feed.Filter) (store.Change, error) {
-	var events []store.Event
+// eventsOf returns the events of a change that pass the filter.
+func eventsOf(row kvstate.Change, f feed.Filter) (events []store.Event, _ error) {
 	for _, e := range row.Events {
 		switch {
 		case e.Prefix && f.Overlaps(e.Key):
-			return store.Change{}, deletedWithoutEvents(row.Revision)
+			return nil, deletedWithoutEvents(row.Revision)
 		case !e.Prefix && f.Matches(e.Key):
 			events = append(events, eventOf(e))
 		}
 	}
-	if events == nil {
-		return store.Change{}, nil
-	}
-	change := store.Change{Revision: row.Revision, Events: events, Entry: kvstate.EntryOf(v.Epoch, row.Revision)}
+	return events, nil
+}
+
+// changeOf returns the next change of the cursor.
+func (c *cursor) changeOf(v *kvstate.View, revision uint64, events []store.Event) store.Change {
+	change := store.Change{Revision: revision, Events: events, Entry: kvstate.EntryOf(v.Epoch, revision)}
 	change.Deps, change.AllDeps = v.Deps.Since(c.told)
 	c.told = v.Deps
-	return change, nil
+	return change
 }
 
 func eventOf(e *logpb.ChangeEvent) store.Event {

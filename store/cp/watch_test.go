@@ -68,8 +68,8 @@ func TestWatchOfAKeySkipsTheHistoryOnlyIfTheKeyIsUnchanged(t *testing.T) {
 	})
 }
 
-// A watch that read on would hold the large change, which no budget counts yet, while it waits for the next one.
-func TestLargeChangeEndsTheBatchOfAWatch(t *testing.T) {
+// No budget counts a change until it is sent, so a watch must not hold a large one behind others.
+func TestLargeChangeIsABatchOfItsOwn(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, frequent)
 		small := c.put("k", "small").Revision
@@ -77,7 +77,7 @@ func TestLargeChangeEndsTheBatchOfAWatch(t *testing.T) {
 		last := c.put("k", "small").Revision
 		w := c.leader().watch(t, store.WatchQuery{Key: "k", From: small})
 		defer w.Close()
-		for _, until := range []uint64{large, last} {
+		for _, until := range []uint64{small, large, last} {
 			seen(t, w, until)
 			if got := w.(*feed.Watch).Passed(); got != until {
 				t.Errorf("the watch has read up to revision %d, want %d", got, until)

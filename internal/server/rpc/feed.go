@@ -13,17 +13,12 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
-	"github.com/dialkv/dialkv/internal/server/rpc/internal/meter"
-	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
 // joinWait is how long a watch that joins a feed waits for the replica to catch up. Later requests wait with it.
 const joinWait = 500 * time.Millisecond
-
-// feedMessage is the size of the changes in one message, unless a single one is larger. It takes a second at 256 kbit/s.
-const feedMessage = 2 * stall.Large
 
 type feedStream = grpc.BidiStreamingServer[kvpb.FeedRequest, kvpb.FeedResponse]
 
@@ -83,9 +78,9 @@ func (f *feedServer) serve(ctx context.Context, watches []*kvpb.FeedWatch) error
 			return err
 		}
 		f.feed.Add(w.GetId(), keyindex.RangeOf(q))
-	}
-	if !f.count() {
-		return tooManyWatches()
+		if !f.count() {
+			return tooManyWatches()
+		}
 	}
 	if err := f.sendProgress(ctx); err != nil {
 		return err
@@ -268,37 +263,19 @@ func (f *feedServer) sendProgress(ctx context.Context) error {
 	return f.send(ctx, []store.Change{notice})
 }
 
-// send sends changes in small messages, so that they arrive steadily over a slow link.
+// send sends a batch of changes in one message.
 func (f *feedServer) send(ctx context.Context, changes []store.Change) error {
 	if err := f.authorize(ctx); err != nil {
 		return err
 	}
-	account, waiting := meter.CallOf(ctx).Conn.Account, 0
+	response := new(kvpb.FeedResponse)
 	for _, c := range changes {
-		waiting += keyindex.Size(c.Events)
+		response.Changes = append(response.Changes, f.change(c))
 	}
-	for len(changes) > 0 {
-		response, size := new(kvpb.FeedResponse), 0
-		for _, c := range changes {
-			more := keyindex.Size(c.Events)
-			if size += more; size > feedMessage && len(response.Changes) > 0 {
-				break
-			}
-			waiting -= more
-			response.Changes = append(response.Changes, f.change(c))
-		}
-		if err := protocol.CheckSize(response); err != nil {
-			return partialError{err}
-		}
-		account.Add(int64(waiting)) // they stay in memory while the client does not read
-		err := f.stream.Send(response)
-		account.Release(int64(waiting))
-		if err != nil {
-			return err
-		}
-		changes = changes[len(response.Changes):]
+	if err := protocol.CheckSize(response); err != nil {
+		return partialError{err}
 	}
-	return nil
+	return f.stream.Send(response)
 }
 
 func (f *feedServer) change(c store.Change) *kvpb.WatchResponse {

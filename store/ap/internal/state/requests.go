@@ -165,13 +165,13 @@ func (s *state) recall() error {
 	defer view.Close()
 	first := max(s.base.position, s.position-min(s.position, maxAnswers)) + 1
 	var failed error
-	for key, raw := range view.ExpandAll(view.Scan(numbered(rowLog, first), []byte{rowLog + 1}, &failed), &failed) {
-		if d, err := codec.DotOf(raw); err != nil || !slices.Contains(s.lives, d.Actor) {
+	for position, entry := range peekLog(view, first, &failed) {
+		if d, err := codec.DotOf(entry.Raw); err != nil || !slices.Contains(s.lives, d.Actor) {
 			continue // written by another member, or a merge entry
 		}
-		e, err := codec.DecodeEntry(raw)
+		e, err := DecodeEntryAt(position, entry.Raw)
 		if err != nil {
-			return codec.Corrupt(fmt.Sprintf("the log entry %x", key), err)
+			return err
 		}
 		if e.Request.Named() {
 			s.requests.restore(e.Request.Session, answer{number: e.Request.Number, Result: Result{Dot: e.Dot, Found: len(e.Supersedes) > 0}})

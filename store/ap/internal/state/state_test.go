@@ -64,16 +64,22 @@ func TestEndOfTheLogInMemoryIsThatOnDisk(t *testing.T) {
 }
 
 func logFrom(t *testing.T, v *View, from uint64) (entries [][]byte) {
-	var failed error
-	for position, raw := range v.Entries(from, &failed) {
-		row, err := v.siblingsRow(position)
-		if err != nil {
-			t.Fatal(err)
+	err := v.Read(t.Context(), func(r Reader) (failed error) {
+		for position, entry := range v.Entries(from, &failed) {
+			raw := slices.Clone(entry.Raw)
+			_, err := r.decodeSiblingsRow(position, func(row []byte) error {
+				raw = append(raw, row...)
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+			entries = append(entries, raw)
 		}
-		entries = append(entries, slices.Concat(raw, row))
-	}
-	if failed != nil {
-		t.Fatal(failed)
+		return failed
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 	return entries
 }

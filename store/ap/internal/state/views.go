@@ -77,16 +77,12 @@ func (v *View) Siblings(key string) (siblings []causal.Sibling, err error) {
 	return siblings, err
 }
 
-// Rows returns the rows of the keys in a range.
+// Rows returns the rows of the keys in a range in ascending order. It takes no turn of the engine: see Reader.
 func (v *View) Rows(keys scan.Range) scan.Rows {
 	lo, hi := keyBounds(keys)
-	ordered := v.snap.Scan
-	if keys.Reverse {
-		ordered = v.snap.ScanBack
-	}
 	return func(failed *error) iter.Seq2[[]byte, []byte] {
 		return func(yield func(key, row []byte) bool) {
-			for key, row := range v.snap.ExpandAll(ordered(lo, hi, failed), failed) {
+			for key, row := range v.snap.ExpandAll(v.snap.Scan(lo, hi, failed), failed) {
 				if !yield(key[1:], row) {
 					return
 				}
@@ -240,18 +236,6 @@ func (v *View) recentBefore(since *causal.History) (position uint64, vector *cau
 	return position, vector, lacking == 0 && position >= v.base.position
 }
 
-// SiblingsAfter returns the siblings of the entry's key right after the entry at this position.
-func (v *View) SiblingsAfter(position uint64, e *codec.Entry) ([]causal.Sibling, error) {
-	row, err := v.siblingsRow(position)
-	switch {
-	case err != nil:
-		return nil, err
-	case row != nil:
-		return codec.DecodeSiblings(row)
-	}
-	return causal.Apply(nil, e.Write), nil
-}
-
 // recently returns the log from a position on. It returns false if that part is not in memory.
 func (v *View) recently(position uint64) ([]logged, bool) {
 	if len(v.recent) == 0 || position < v.recent[0].position {
@@ -260,55 +244,59 @@ func (v *View) recently(position uint64) ([]logged, bool) {
 	return v.recent[min(position-v.recent[0].position, uint64(len(v.recent))):], true
 }
 
-// Entries yields the log from a position on. The caller must not change the bytes. An error ends
-// the sequence and is stored in *failed.
-func (v *View) Entries(from uint64, failed *error) iter.Seq2[uint64, []byte] {
-	return func(yield func(uint64, []byte) bool) {
-		if recent, all := v.recently(from); all {
-			for _, l := range recent {
-				if !yield(l.position, l.raw) {
-					return
-				}
-			}
-			return
-		}
-		for key, raw := range v.snap.ExpandAll(v.snap.Scan(numbered(rowLog, from), []byte{rowLog + 1}, failed), failed) {
-			if !yield(binary.BigEndian.Uint64(key[1:]), slices.Clone(raw)) {
+// Outline is an entry of the log whose large value may not have been read.
+type Outline struct {
+	Raw    []byte // the entry; if linked is set, with other bytes in place of the value
+	linked []byte // the stored row, if it links to the value
+}
+
+// Entries yields the log from a position on, without reading large values. An entry is valid until the next step, and
+// the caller must not change it. An error ends the sequence and is stored in *failed.
+func (v *View) Entries(from uint64, failed *error) iter.Seq2[uint64, Outline] {
+	recent, all := v.recently(from)
+	if !all {
+		return peekLog(v.snap, from, failed)
+	}
+	return func(yield func(uint64, Outline) bool) {
+		for _, l := range recent {
+			if !yield(l.position, Outline{Raw: l.raw}) {
 				return
 			}
 		}
 	}
 }
 
-// Outline is an entry of the log whose large value may not have been read.
-type Outline struct {
-	Raw    []byte // the entry; if linked is set, with zeros in place of the value
-	linked []byte // the stored row, if it links to the value
-}
-
-// Outlines is like Entries, but reads no large values. Fill returns the entries that the caller needs.
-func (v *View) Outlines(from uint64, failed *error) iter.Seq2[uint64, Outline] {
+// peekLog is Entries for the log in the engine.
+func peekLog(view *engine.View, from uint64, failed *error) iter.Seq2[uint64, Outline] {
 	return func(yield func(uint64, Outline) bool) {
-		if recent, all := v.recently(from); all {
-			for _, l := range recent {
-				if !yield(l.position, Outline{Raw: l.raw}) {
-					return
+		for key, row := range view.Scan(numbered(rowLog, from), []byte{rowLog + 1}, failed) {
+			more := false
+			err := engine.Peek(row, func(raw []byte, links []engine.Link) error {
+				o := Outline{Raw: raw}
+				if len(links) > 0 {
+					o.linked = row
 				}
-			}
-			return
-		}
-		for key, row := range v.snap.Scan(numbered(rowLog, from), []byte{rowLog + 1}, failed) {
-			row = slices.Clone(row)
-			raw, links, err := engine.Hollow(row)
+				more = yield(binary.BigEndian.Uint64(key[1:]), o)
+				return nil
+			})
 			if err != nil {
 				*failed = err
+			}
+			if !more {
 				return
 			}
-			o := Outline{Raw: raw}
-			if len(links) > 0 {
-				o.linked = row
-			}
-			if !yield(binary.BigEndian.Uint64(key[1:]), o) {
+		}
+	}
+}
+
+// Outlines is like Entries, but the entries stay valid. Fill returns those that the caller needs.
+func (v *View) Outlines(from uint64, failed *error) iter.Seq2[uint64, Outline] {
+	if _, all := v.recently(from); all {
+		return v.Entries(from, failed)
+	}
+	return func(yield func(uint64, Outline) bool) {
+		for position, o := range v.Entries(from, failed) {
+			if !yield(position, Outline{slices.Clone(o.Raw), slices.Clone(o.linked)}) {
 				return
 			}
 		}
@@ -328,23 +316,6 @@ func (v *View) Fill(outlines []Outline) (entries [][]byte, err error) {
 		}
 	}
 	return entries, nil
-}
-
-// siblingsRow returns the siblings row of the entry at a position, or nil if there is none.
-func (v *View) siblingsRow(position uint64) ([]byte, error) {
-	if recent, all := v.recently(position); all && len(recent) > 0 {
-		return recent[0].siblingsRow, nil
-	}
-	row, _, err := v.snap.Get(numbered(rowSiblings, position))
-	return row, err
-}
-
-// EntryAt returns the encoded entry at a position of the log.
-func (v *View) EntryAt(position uint64) (raw []byte, found bool, err error) {
-	if raw, found, err = v.snap.Get(numbered(rowLog, position)); err == nil {
-		raw, err = v.snap.Expand(raw)
-	}
-	return raw, found, err
 }
 
 // Views holds the current view, and closes each view when its last holder releases it. The mutex

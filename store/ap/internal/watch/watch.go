@@ -2,12 +2,13 @@
 package watch
 
 import (
-	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/feed"
-	"github.com/dialkv/dialkv/internal/feed/keyindex"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -127,56 +128,75 @@ func (w *Cursor) Read(f feed.Filter, until uint64) (changes []store.Change, next
 }
 
 // readView returns one batch of the changes up to a position.
-func (w *Cursor) readView(v *state.View, f feed.Filter, until uint64) (changes []store.Change, failed error) {
+func (w *Cursor) readView(v *state.View, f feed.Filter, until uint64) ([]store.Change, error) {
 	w.known = v.Covered
 	var ok bool
 	if w.cursor, ok = v.SkipCut(w.cursor, w.seen); !ok {
 		return nil, compacted(v, w.seen, v.Base())
 	}
-	size := 0
-	for position, raw := range v.Entries(w.cursor+1, &failed) {
-		if position > until || len(changes) >= feed.BatchChanges || size >= feed.BatchBytes {
-			break
+	var batch feed.Batch
+	err := v.Read(context.Background(), func(r state.Reader) error {
+		err := w.collect(&batch, r, f, until)
+		if errors.Is(err, engine.ErrNoTurn) && len(batch.Changes) > 0 {
+			return nil // the next Read waits
 		}
-		d, merged, err := codec.NameOf(raw, v.Closures)
-		switch {
-		case err != nil:
-			return changes, codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
-		case merged != nil && !w.seen.Covers(merged):
-			return changes, compacted(v, w.seen, merged)
-		case merged == nil && !w.seen.Has(d):
-			change, err := w.take(v, position, raw, f)
-			if err != nil {
-				return changes, err
-			}
-			if change.Events != nil {
-				changes = append(changes, change)
-				size += keyindex.Size(change.Events) // siblings may be much larger than the entry
-			}
-		}
-		w.cursor, size = position, size+len(raw)
-	}
-	return changes, failed
+		return err
+	})
+	return batch.Changes, err
 }
 
-// take passes the write at a position, and returns its change. That has no events unless it passes the filter.
-func (w *Cursor) take(v *state.View, position uint64, raw []byte, f feed.Filter) (change store.Change, err error) {
-	e, err := codec.DecodeEntry(raw)
+// collect moves through the log until the batch is full.
+func (w *Cursor) collect(batch *feed.Batch, r state.Reader, f feed.Filter, until uint64) (failed error) {
+	v := r.View
+	for position, entry := range v.Entries(w.cursor+1, &failed) {
+		if position > until {
+			break
+		}
+		d, merged, err := codec.NameOf(entry.Raw, v.Closures)
+		switch {
+		case err != nil:
+			return codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
+		case merged != nil && !w.seen.Covers(merged):
+			return compacted(v, w.seen, merged)
+		case merged == nil && !w.seen.Has(d):
+			events, err := w.eventsOf(batch, r, position, entry, f)
+			if err != nil || (events != nil && !batch.Fits(events)) {
+				return err
+			}
+			w.seen.Set(d)
+			w.count++
+			if events != nil {
+				change := w.change(events)
+				change.Deps, change.AllDeps = v.Deps.Since(w.told)
+				w.told = v.Deps
+				batch.Add(change)
+			}
+		}
+		w.cursor = position
+		batch.Pass(len(entry.Raw))
+		if batch.Full() {
+			break
+		}
+	}
+	return failed
+}
+
+// eventsOf returns the event of the write at a position, or nil unless it passes the filter. It counts what it reads
+// beside the entry in the batch.
+func (w *Cursor) eventsOf(batch *feed.Batch, r state.Reader, position uint64, entry state.Outline, f feed.Filter) ([]store.Event, error) {
+	e, err := state.DecodeEntryAt(position, entry.Raw)
+	if err != nil || !f.Matches(e.Key) || (e.Delete && len(e.Supersedes) == 0) {
+		return nil, err // a delete without siblings changes nothing at any replica
+	}
+	siblings, err := r.SiblingsAfter(position, entry, e)
 	if err != nil {
-		return change, codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
+		return nil, err
 	}
-	w.seen.Set(e.Dot)
-	w.count++
-	if !f.Matches(e.Key) || e.Delete && len(e.Supersedes) == 0 {
-		return change, nil // a delete without siblings changes nothing at any replica
+	for i := range siblings {
+		batch.Pass(len(siblings[i].Value)) // an event may hide most of them
 	}
-	e.Value = bytes.Clone(e.Value) // the caller owns the event, and raw is shared
-	siblings, err := v.SiblingsAfter(position, &e)
-	if err != nil {
-		return change, err
-	}
-	if siblings, err = w.bridge.over(v, position, e.Key, siblings); err != nil {
-		return change, err
+	if siblings, err = w.bridge.over(batch, r, position, e.Key, siblings); err != nil {
+		return nil, err
 	}
 	event := store.Event{Key: e.Key, Dot: e.Dot.String(), Deleted: true, Expired: e.Expired}
 	if alive := causal.Alive(siblings); len(alive) > 0 {
@@ -186,10 +206,7 @@ func (w *Cursor) take(v *state.View, position uint64, raw []byte, f feed.Filter)
 	if len(event.Values) == 1 {
 		event.Value = event.Values[0]
 	}
-	change = w.change([]store.Event{event})
-	change.Deps, change.AllDeps = v.Deps.Since(w.told)
-	w.told = v.Deps
-	return change, nil
+	return []store.Event{event}, nil
 }
 
 // resume sets the cursor so that all writes that since lacks lie after it. The view must cover
@@ -203,11 +220,11 @@ func (w *Cursor) resume(v *state.View, q store.WatchQuery, since *causal.History
 	have, n := had.Clone(), 0
 	unseen := false // the log had a write that the watch has not seen
 	var failed error
-	for position, raw := range v.Entries(at+1, &failed) {
+	for position, entry := range v.Entries(at+1, &failed) {
 		if have.Covers(since) {
 			break
 		}
-		d, merged, err := codec.NameOf(raw, v.Closures)
+		d, merged, err := codec.NameOf(entry.Raw, v.Closures)
 		if err != nil {
 			return codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
 		}
@@ -225,7 +242,7 @@ func (w *Cursor) resume(v *state.View, q store.WatchQuery, since *causal.History
 			unseen = true
 		case merged == nil && unseen:
 			n++
-			if err := w.remember(q, at, raw); err != nil {
+			if err := w.remember(q, at, entry.Raw); err != nil {
 				return err
 			}
 		}
@@ -240,12 +257,9 @@ func (w *Cursor) resume(v *state.View, q store.WatchQuery, since *causal.History
 // remember records the position of a write that the watch has seen and that comes after unseen
 // ones.
 func (w *Cursor) remember(q store.WatchQuery, position uint64, raw []byte) error {
-	e, err := codec.DecodeEntry(raw)
-	if err != nil {
-		return codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
-	}
-	if !q.Matches(e.Key) {
-		return nil
+	e, err := state.DecodeEntryAt(position, raw)
+	if err != nil || !q.Matches(e.Key) {
+		return err
 	}
 	if w.bridge.seen == nil {
 		w.bridge.seen = map[string][]uint64{}
@@ -281,8 +295,8 @@ type bridge struct {
 }
 
 // over applies the writes that the watch has seen, and that lie after the position, to the siblings
-// at the position.
-func (b *bridge) over(v *state.View, position uint64, key string, siblings []causal.Sibling) ([]causal.Sibling, error) {
+// at the position. It counts them in the batch.
+func (b *bridge) over(batch *feed.Batch, r state.Reader, position uint64, key string, siblings []causal.Sibling) ([]causal.Sibling, error) {
 	if position > b.until {
 		b.seen = nil
 	}
@@ -290,17 +304,14 @@ func (b *bridge) over(v *state.View, position uint64, key string, siblings []cau
 		if p < position {
 			continue
 		}
-		row, found, err := v.EntryAt(p)
+		e, found, err := r.EntryAt(p)
 		if err != nil {
 			return nil, err
 		}
 		if !found {
-			return nil, compacted(v, v.Vector)
+			return nil, compacted(r.View, r.View.Vector)
 		}
-		e, err := codec.DecodeEntry(row)
-		if err != nil {
-			return nil, codec.Corrupt(fmt.Sprintf("entry %d of the log", p), err)
-		}
+		batch.Pass(len(e.Raw))
 		siblings = causal.Apply(siblings, e.Write)
 	}
 	return siblings, nil

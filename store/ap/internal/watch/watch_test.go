@@ -33,9 +33,10 @@ func TestSlowCursorReadsInBatches(t *testing.T) {
 		}
 		big := strings.Repeat("v", 50<<10)
 		for i := range 100 {
+			put(t, a, "small", "v")
 			put(t, a, fmt.Sprint("k", i), big)
 		}
-		for range 700 {
+		for range 600 {
 			put(t, a, "small", "v")
 		}
 		for read := 0; read < 800; {
@@ -48,7 +49,7 @@ func TestSlowCursorReadsInBatches(t *testing.T) {
 				size += len(c.Events[0].Value)
 			}
 			read += len(changes)
-			if len(changes) > feed.BatchChanges || size > feed.BatchBytes+len(big) || (next == feed.More) != (read < 800) {
+			if len(changes) > feed.BatchChanges || (size > feed.ChangeBytes && len(changes) > 1) || (next == feed.More) != (read < 800) {
 				t.Fatalf("up to %d, a batch has %d changes of %d bytes; more follow: %v", read, len(changes), size, next == feed.More)
 			}
 		}

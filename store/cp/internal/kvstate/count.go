@@ -15,7 +15,7 @@ const (
 	// minCounted is the number of keys from which a page is kept.
 	minCounted = 256
 	// keysPerEvent is about how many keys can be counted in the time that it takes to read an event, or
-	// eventBytes of its value.
+	// eventBytes of its key and value.
 	keysPerEvent, eventBytes = 4, 1 << 10
 )
 
@@ -59,7 +59,11 @@ func (c *counts) put(keys scan.Range, page countedPage) {
 func (v *View) count(ctx context.Context, keys scan.Range, step uint32) (n uint64, next string, err error) {
 	page, known := v.counts.get(keys)
 	if known {
-		page, known, err = v.updateCount(keys, page)
+		kept := page
+		err = v.Read(ctx, func(r *engine.Reader) (err error) {
+			page, known, err = v.updateCount(r, keys, kept)
+			return err
+		})
 	}
 	switch {
 	case err != nil:
@@ -86,7 +90,7 @@ func (p countedPage) within(keys scan.Range) scan.Range {
 
 // updateCount returns a page as of the view's revision. It returns false if the history cannot tell, or if counting
 // again is faster.
-func (v *View) updateCount(keys scan.Range, page countedPage) (_ countedPage, ok bool, err error) {
+func (v *View) updateCount(r *engine.Reader, keys scan.Range, page countedPage) (_ countedPage, ok bool, err error) {
 	if page.generation != v.Generation || page.revision > v.Revision || page.revision+1 < v.History {
 		return page, false, nil
 	}
@@ -95,12 +99,12 @@ func (v *View) updateCount(keys scan.Range, page countedPage) (_ countedPage, ok
 	if v.Revision-page.revision > uint64(budget) {
 		return page, false, nil
 	}
-	for c, err := range v.ChangesFrom(page.revision + 1) {
+	for c, err := range v.ChangesOf(r, func(string) bool { return true }, page.revision+1) {
 		if err != nil {
 			return page, false, err
 		}
 		for _, e := range c.Events {
-			budget -= 1 + int64(len(e.Value)/eventBytes)
+			budget -= 1 + int64((len(e.Key)+len(e.Value))/eventBytes)
 			switch {
 			case e.Prefix || budget < 0:
 				return page, false, nil

@@ -99,38 +99,56 @@ func (v *View) changeFrom(revision uint64) (c Change, ok bool, err error) {
 
 // ChangesFrom yields the changes at and above a revision, in order. An error is the last element.
 func (v *View) ChangesFrom(revision uint64) iter.Seq2[Change, error] {
-	return v.ChangesOf(func(string) bool { return true }, revision)
-}
-
-// ChangesOf is ChangesFrom for a caller that wants only some keys. It does not read large values for a change that has
-// none of them, and yields that change without events.
-func (v *View) ChangesOf(wanted func(key string) bool, revision uint64) iter.Seq2[Change, error] {
-	unwanted := func(row []byte) bool { return !logcodec.MayChange(row, wanted) }
 	return func(yield func(Change, error) bool) {
 		var failed error
-		prefix := len(v.key(keyChange, ""))
-		rows := func(yield func(key, row []byte) bool) {
-			for key, row := range v.Scan(v.key(keyChange, string(numberKey(revision))), v.key(keyChange+1, ""), &failed) {
-				if engine.Skippable(row, unwanted) {
-					row = nil
-				}
-				if !yield(key, row) {
-					return
-				}
-			}
+		lo, hi := v.changeBounds(revision)
+		yieldChanges(v.Scan(lo, hi, &failed), &failed, v.Expand, yield)
+	}
+}
+
+// ChangesOf is ChangesFrom for the request of a client that wants only some keys. It does not read large values for a change
+// that has none of them, and yields that change without events.
+func (v *View) ChangesOf(r *engine.Reader, wanted func(key string) bool, revision uint64) iter.Seq2[Change, error] {
+	expand := func(row []byte) ([]byte, error) {
+		skip := false
+		err := engine.Peek(row, func(hollow []byte, links []engine.Link) error {
+			skip = len(links) > 0 && !logcodec.MayChange(hollow, wanted)
+			return nil
+		})
+		if err != nil || skip {
+			return nil, err
 		}
-		for key, b := range v.ExpandAll(rows, &failed) {
-			c := Change{binary.BigEndian.Uint64(key[prefix:]), new(logpb.Change)}
-			if err := decodeRow("change", b, c.Change); err != nil {
-				yield(Change{}, err)
-				return
-			}
-			if !yield(c, nil) {
-				return
-			}
+		return r.Expand(row)
+	}
+	return func(yield func(Change, error) bool) {
+		var failed error
+		lo, hi := v.changeBounds(revision)
+		yieldChanges(r.Scan(lo, hi, false, &failed), &failed, expand, yield)
+	}
+}
+
+// changeBounds returns the range of the rows of the changes at and above a revision.
+func (v *View) changeBounds(revision uint64) (lo, hi []byte) {
+	return v.key(keyChange, string(numberKey(revision))), v.key(keyChange+1, "")
+}
+
+// yieldChanges decodes the rows of a scan, whose error is in *failed.
+func yieldChanges(rows iter.Seq2[[]byte, []byte], failed *error, expand func([]byte) ([]byte, error), yield func(Change, error) bool) {
+	for key, stored := range rows {
+		c := Change{binary.BigEndian.Uint64(key[len(key)-8:]), new(logpb.Change)}
+		row, err := expand(stored)
+		if err == nil {
+			err = decodeRow("change", row, c.Change)
 		}
-		if failed != nil {
-			yield(Change{}, failed)
+		if err != nil {
+			yield(Change{}, err)
+			return
 		}
+		if !yield(c, nil) {
+			return
+		}
+	}
+	if *failed != nil {
+		yield(Change{}, *failed)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/store"
 )
@@ -23,6 +25,9 @@ const (
 	shortQueueBytes = 4 << 10
 	// maxQueueBytes limits the index of a replica: about 80,000 waiters.
 	maxQueueBytes = 8 << 20
+	// maxQueueMoves limits the keys that the index moves for one view, because each delete moves the later keys of its
+	// queue. Beyond it, loading the queue again is cheaper.
+	maxQueueMoves = 1 << 20
 )
 
 // Position is the position of a key in its queue.
@@ -50,7 +55,7 @@ func (m *Machine) Locate(ctx context.Context, key string) (*View, Position, erro
 				return nil, at, store.Expired(ctx, "the queue to be read")
 			}
 		}
-		order, complete, err := v.scanQueue(prefix, shortQueueBytes)
+		order, complete, err := v.scanQueue(ctx, prefix, shortQueueBytes)
 		if complete {
 			return v, order.locate(key), nil
 		}
@@ -58,7 +63,7 @@ func (m *Machine) Locate(ctx context.Context, key string) (*View, Position, erro
 		if err != nil {
 			return nil, at, err
 		}
-		if v, at, err = m.loadQueue(prefix, key); v != nil || err != nil {
+		if v, at, err = m.loadQueue(ctx, prefix, key); v != nil || err != nil {
 			return v, at, err
 		}
 	}
@@ -82,7 +87,7 @@ func (m *Machine) locateIndexed(prefix, key string) (v *View, at Position, loadi
 
 // loadQueue adds a queue to the index, and returns what Locate does. The view is nil if another call was first.
 // The state machine continues during the scan.
-func (m *Machine) loadQueue(prefix, key string) (*View, Position, error) {
+func (m *Machine) loadQueue(ctx context.Context, prefix, key string) (*View, Position, error) {
 	m.queues.mu.Lock()
 	if m.queues.byPrefix[prefix] != nil {
 		m.queues.mu.Unlock()
@@ -96,7 +101,7 @@ func (m *Machine) loadQueue(prefix, key string) (*View, Position, error) {
 	q := m.queues.beginLoad(prefix)
 	m.queues.mu.Unlock()
 
-	order, complete, err := v.scanQueue(prefix, maxQueueBytes)
+	order, complete, err := v.scanQueue(ctx, prefix, maxQueueBytes)
 	var at Position
 	if complete {
 		at = order.locate(key)
@@ -123,10 +128,20 @@ func candidateBytes(key string) int { return len(key) + candidateOverhead }
 type candidates []candidate
 
 // scanQueue reads a queue. complete is false after an error, and if the keys with the prefix exceed maxBytes.
-func (v *View) scanQueue(prefix string, maxBytes int) (order candidates, complete bool, err error) {
-	queue := rows{scan.RangeOf(store.Query{Prefix: prefix}), v, keyRecord}
+func (v *View) scanQueue(ctx context.Context, prefix string, maxBytes int) (order candidates, complete bool, err error) {
+	err = v.Read(ctx, func(r *engine.Reader) (err error) {
+		queue := rows{scan.RangeOf(store.Query{Prefix: prefix}), v, keyRecord}
+		order, complete, err = collectQueue(queue.readBy(r, false), prefix, maxBytes)
+		return err
+	})
+	return order, complete, err
+}
+
+// collectQueue is scanQueue for the rows with the prefix.
+func collectQueue(queue scan.Rows, prefix string, maxBytes int) (order candidates, complete bool, err error) {
 	size := 0
-	for name, row := range queue.all(&err) {
+	var rec logpb.Record
+	for name, row := range queue(&err) {
 		size += len(name) + candidateOverhead
 		if size > maxBytes {
 			return nil, false, nil
@@ -134,14 +149,16 @@ func (v *View) scanQueue(prefix string, maxBytes int) (order candidates, complet
 		if bytes.ContainsRune(name[len(prefix):], '/') {
 			continue
 		}
-		m, err := decodeMeta(row)
-		if err != nil {
+		if err := peekRecord(row, &rec); err != nil {
 			return nil, false, err
 		}
-		order = append(order, candidate{string(name), m.created})
+		order = append(order, candidate{string(name), rec.CreateRevision})
+	}
+	if err != nil {
+		return nil, false, err
 	}
 	slices.SortStableFunc(order, func(a, b candidate) int { return cmp.Compare(a.created, b.created) })
-	return order, err == nil, err
+	return order, true, nil
 }
 
 // search returns the index of the first key that was created at or after the revision.
@@ -176,6 +193,7 @@ type queueIndex struct {
 	mu       sync.Mutex // is also held while a view is published, and never while the disk is read
 	byPrefix map[string]*indexedQueue
 	bytes    int // of all queues
+	moves    int // at most, since follow or finishLoad began
 }
 
 // indexedQueue is a queue in the index.
@@ -214,8 +232,11 @@ func (x *queueIndex) finishLoad(prefix string, q *indexedQueue, scanned candidat
 		x.drop(prefix)
 		return
 	}
+	x.moves = 0
 	for _, c := range slices.Concat(scanned, missed) {
-		x.bytes += q.apply(c)
+		if !x.change(prefix, q, c) {
+			return
+		}
 	}
 	x.trim(prefix)
 }
@@ -229,6 +250,7 @@ func (x *queueIndex) follow(old, v *View) {
 		x.dropAll()
 		return
 	}
+	x.moves = 0
 	for _, change := range v.Recent {
 		for _, e := range change.Events {
 			switch {
@@ -250,10 +272,22 @@ func (x *queueIndex) apply(c candidate) {
 	case q == nil:
 	case q.loading != nil:
 		q.missed = append(q.missed, c)
-	default:
-		x.bytes += q.apply(c)
+	case x.change(prefix, q, c):
 		x.trim(prefix)
 	}
+}
+
+// change applies a created or deleted key to a loaded queue. It returns false if it has dropped the queue instead.
+func (x *queueIndex) change(prefix string, q *indexedQueue, c candidate) bool {
+	if c.created == 0 {
+		x.moves += len(q.order)
+		if x.moves > maxQueueMoves {
+			x.drop(prefix)
+			return false
+		}
+	}
+	x.bytes += q.apply(c)
+	return true
 }
 
 // trim drops a queue that is empty. If the index is too large, it drops all queues: those in use are loaded again.

@@ -3,11 +3,13 @@ package kvstate
 import (
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -174,6 +176,44 @@ func TestQueueGetsTheChangesDuringItsScan(t *testing.T) {
 	}
 }
 
+// The applier waits for the index, and each delete moves the later keys of its queue.
+func TestIndexDropsAQueueInsteadOfMovingTooManyKeys(t *testing.T) {
+	var waiters candidates
+	for i := range uint64(maxQueueMoves / 64) {
+		waiters = append(waiters, candidate{fmt.Sprint("q/", i), i + 1})
+	}
+	for deletes, kept := range map[int]bool{64: true, 65: false} {
+		var x queueIndex
+		x.finishLoad("q/", x.beginLoad("q/"), waiters, true)
+		change := new(logpb.Change)
+		for _, c := range waiters[:deletes] {
+			change.Events = append(change.Events, &logpb.ChangeEvent{Key: c.key, Deleted: true})
+		}
+		x.follow(new(View), &View{Recent: []Change{{1, change}}})
+		if (x.bytes > 0) != kept {
+			t.Errorf("after %d deletes the index has %d bytes", deletes, x.bytes)
+		}
+	}
+}
+
+func TestKeysAreListedWithoutAllocatingTheirValues(t *testing.T) {
+	linktest.Bulk(t) // the race detector empties pools
+	m := startedWith(t, engine.Config{Memory: true}, nil)
+	const keys, size = 20, 100_000
+	for i := range keys {
+		applyEach(t, m, []*logpb.Command{{Op: logpb.Command_OP_PUT, Key: fmt.Sprint("q/", i), Value: make([]byte, size)}})
+	}
+	v := latest(t, m)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	page := pageOf(t, v, store.Query{Limit: store.MaxPage, KeysOnly: true})
+	at := locate(t, m, "q/1")
+	runtime.ReadMemStats(&after)
+	if n := after.TotalAlloc - before.TotalAlloc; n > keys*size/2 || len(page.Items) != keys || at.Ahead != "q/0" {
+		t.Errorf("%d items and the position %+v have allocated %d bytes", len(page.Items), at, n)
+	}
+}
+
 // checkPosition compares the result of Locate with a scan of its view.
 func checkPosition(t *testing.T, m *Machine, key string) {
 	v, at, err := m.Locate(t.Context(), key)
@@ -183,7 +223,7 @@ func checkPosition(t *testing.T, m *Machine, key string) {
 	}
 	defer v.Close()
 	prefix := queuePrefix(key)
-	page, _, err := v.List(store.Query{Prefix: prefix, Limit: store.MaxPage, KeysOnly: true}, "")
+	page, _, err := v.List(t.Context(), store.Query{Prefix: prefix, Limit: store.MaxPage, KeysOnly: true}, "")
 	created, youngest := make(map[string]uint64), uint64(0)
 	for _, item := range page.Items {
 		if queuePrefix(item.Key) == prefix {

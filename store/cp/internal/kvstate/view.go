@@ -104,7 +104,7 @@ func itemOf(key string, rec *logpb.Record) store.Item {
 // lack their remaining time.
 func (v *View) Page(ctx context.Context, q store.Query, after string) (page store.Page, more string, err error) {
 	if !q.Count {
-		return v.List(q, after)
+		return v.List(ctx, q, after)
 	}
 	page.Count, more, err = v.count(ctx, v.rowsOf(q, after).Range, q.CountStep)
 	return page, more, err
@@ -123,29 +123,36 @@ func (v *View) rowsOf(q store.Query, after string) rows {
 }
 
 // List is Page for a query that does not count.
-func (v *View) List(q store.Query, after string) (page store.Page, more string, err error) {
+func (v *View) List(ctx context.Context, q store.Query, after string) (page store.Page, more string, err error) {
 	left := v.rowsOf(q, after)
-	if q.Leases {
-		return scan.Page(q, left.all, addLease)
-	}
-	records := left.all
-	if !q.KeysOnly {
-		records = func(failed *error) iter.Seq2[[]byte, []byte] { return v.ExpandAll(left.all(failed), failed) }
-	}
 	var rec logpb.Record
-	return scan.Page(q, records, func(page *scan.Collector, name string, row []byte) error {
-		row, _, err := engine.Hollow(row)
-		if err != nil {
+	add := func(page *scan.Collector, name string, row []byte) error {
+		if err := peekRecord(row, &rec); err != nil {
 			return err
-		}
-		if err := logcodec.PeekRecord(row, &rec); err != nil {
-			return corruptRecord(err)
 		}
 		item := itemOf(name, &rec)
 		if !q.KeysOnly {
 			item.Values = page.Values(rec.Value)
 		}
 		page.AddItem(item)
+		return nil
+	}
+	if q.Leases {
+		add = addLease
+	}
+	err = v.Read(ctx, func(r *engine.Reader) (err error) {
+		page, more, err = scan.Page(q, left.readBy(r, !q.KeysOnly && !q.Leases), add)
+		return err
+	})
+	return page, more, err
+}
+
+// peekRecord replaces rec by the record in a row. The value refers to the row, and is not valid if the row links to it.
+func peekRecord(row []byte, rec *logpb.Record) error {
+	return engine.Peek(row, func(hollow []byte, _ []engine.Link) error {
+		if err := logcodec.PeekRecord(hollow, rec); err != nil {
+			return corruptRecord(err)
+		}
 		return nil
 	})
 }
@@ -188,6 +195,24 @@ func (s rows) all(failed *error) iter.Seq2[[]byte, []byte] {
 		for key, value := range ordered(lo, hi, failed) {
 			if !yield(key[skip:], value) {
 				return
+			}
+		}
+	}
+}
+
+// readBy is all for the request of a client. If expand is set, the rows have their linked values.
+func (s rows) readBy(r *engine.Reader, expand bool) scan.Rows {
+	lo, hi := s.bounds()
+	skip := len(s.view.key(s.kind, ""))
+	return func(failed *error) iter.Seq2[[]byte, []byte] {
+		return func(yield func(name, value []byte) bool) {
+			for key, row := range r.Scan(lo, hi, s.Reverse, failed) {
+				if expand {
+					row, *failed = r.Expand(row)
+				}
+				if *failed != nil || !yield(key[skip:], row) {
+					return
+				}
 			}
 		}
 	}
