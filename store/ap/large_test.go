@@ -3,8 +3,10 @@ package ap
 import (
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
@@ -101,13 +103,51 @@ func (w *world) putLargest(node string, n int) (last store.Result) {
 func TestSiblingsAreLimitedTo5MiB(t *testing.T) {
 	linktest.Large(t)
 	linktest.Bulk(t)
-	run(t, 1, Config{Policy: store.Siblings}, func(w *world) {
-		last := w.putLargest("n1", 5)
-		_, err := w.writeErr("n1", blind(put("k", "v")))
-		w.fails(err, store.TooManySiblings)
-		w.write("n1", with(put("k", strings.Repeat("w", store.MaxValue)), last.Context)) // replaces one of them
-		w.write("n1", with(put("k", "merged"), w.context("n1", "k")))
-		w.expect("n1", "k", "merged")
+	for _, policy := range []store.Policy{store.Siblings, store.LWW} {
+		run(t, 1, Config{Policy: policy}, func(w *world) {
+			last := w.putLargest("n1", 5)
+			_, err := w.writeErr("n1", blind(put("k", "v")))
+			w.fails(err, store.TooManySiblings)
+			w.write("n1", with(put("k", strings.Repeat("w", store.MaxValue)), last.Context)) // replaces one of them
+			w.write("n1", with(put("k", "merged"), w.context("n1", "k")))
+			w.expect("n1", "k", "merged")
+		})
+	}
+}
+
+// allocated returns the bytes that f allocates. The test must be in a bubble.
+func allocated(f func()) uint64 {
+	synctest.Wait()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	f()
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
+}
+
+func TestPageOfLargeKeysReadsOnlyWhatItShows(t *testing.T) {
+	linktest.Bulk(t)
+	const keys, size = 20, 600_000
+	run(t, 1, Config{Policy: store.Map}, func(w *world) {
+		for i := range keys {
+			w.write("n1", store.Command{Op: store.Put, Key: fmt.Sprint("k", i), Field: "f", Value: make([]byte, size)})
+		}
+		for _, c := range []struct {
+			q     store.Query
+			items int
+			most  uint64
+		}{
+			{store.Query{Limit: store.MaxPage, KeysOnly: true}, keys, size},
+			{store.Query{Limit: store.MaxPage, KeysOnly: true, Reverse: true}, keys, size},
+			{store.Query{Count: true}, 0, size},
+			{store.Query{Limit: store.MaxPage}, 1, 8 * size},
+			{store.Query{Limit: store.MaxPage, KeysOnly: true, Siblings: true}, 1, 8 * size},
+		} {
+			var page store.Page
+			if n := allocated(func() { page = w.read("n1", c.q) }); n > c.most || len(page.Items) != c.items {
+				t.Errorf("%+v has %d items, and allocates %d bytes; want %d, and at most %d", c.q, len(page.Items), n, c.items, c.most)
+			}
+		}
 	})
 }
 
@@ -116,13 +156,13 @@ func TestQuorumReadGetsLargeValuesFromTheStream(t *testing.T) {
 	linktest.Bulk(t)
 	run(t, 2, Config{Policy: store.LWW}, func(w *world) {
 		w.late(200 * time.Millisecond)
-		w.putLargest("n1", 7)
-		w.write("n1", blind(put("k", "last")))
+		w.putLargest("n1", 5) // with their names, they exceed a message
+		w.write("n1", blind(put("k", "")))
 		page := w.read("n2", store.Query{Key: "k", Level: store.Quorum, Siblings: true})
-		if len(page.Items) != 1 || string(page.Items[0].Values[0]) != "last" || len(page.Items[0].Siblings) != 8 {
+		if len(page.Items) != 1 || len(page.Items[0].Values[0]) != 0 || len(page.Items[0].Siblings) != 6 {
 			t.Fatalf("the read shows %.20q", valuesOf(page))
 		}
-		for _, s := range page.Items[0].Siblings[:7] {
+		for _, s := range page.Items[0].Siblings[:5] {
 			if len(s.Value) != store.MaxValue {
 				t.Errorf("the sibling %s has %d bytes", s.Dot, len(s.Value))
 			}

@@ -120,6 +120,9 @@ func (m *Map[V]) Put(key string, v V, size int) {
 	}
 }
 
+// Fits reports whether a value of so many bytes is within the share of the map. Put keeps a larger one all the same.
+func (m *Map[V]) Fits(size int) bool { return size <= m.Budget.half() }
+
 func (m *Map[V]) turn() {
 	m.dropped = m.dropped || m.old != nil
 	m.young, m.old, m.bytes = nil, m.young, 0

@@ -157,10 +157,6 @@ func (a *Applier) Flush() error { return a.run(func() error { return nil }) }
 // Queued returns the bytes of the clients' writes that wait for the applier.
 func (a *Applier) Queued() int64 { return a.local.Bytes() }
 
-// batchBytes limits what one commit adds to the log, and so its memory and the time that a write waits for
-// others. A small write to a key with many siblings adds all of them.
-const batchBytes = 2 << 20
-
 // viewAge is the longest time for which a view stays current. The engine keeps all data that was
 // overwritten since its oldest view, in all groups. So an idle group publishes new views, too.
 const viewAge = 10 * time.Second
@@ -216,10 +212,9 @@ type group struct {
 	now     time.Time // for the stamps of the group's writes
 	due     bool      // a deadline may have passed
 	idle    bool
-	bytes   uint64 // added to the log
-	applied int    // entries
-	local   int    // entries of this replica's own
-	swept   int    // deleted rows of deadlines
+	applied int // entries
+	local   int // entries of this replica's own
+	swept   int // deleted rows of deadlines
 	writes  []*Write
 	batches []*remoteBatch
 }
@@ -352,7 +347,7 @@ func (a *Applier) gather(g *group) (changed bool, err error) {
 // gatherRemote applies queued batches of peers.
 func (a *Applier) gatherRemote(g *group) error {
 	for i := 0; ; i++ {
-		if i == len(g.batches) && g.bytes < batchBytes {
+		if i == len(g.batches) && a.state.work() < batchWork {
 			select {
 			case b := <-a.fromPeers():
 				g.batches = append(g.batches, b)
@@ -392,16 +387,16 @@ func (a *Applier) Replicate(peer string, entries []codec.Entry) error {
 	return nil
 }
 
-// applyRemote applies the writes of a peer's batch, up to batchBytes. It skips the writes that have
+// applyRemote applies the writes of a peer's batch, up to batchWork. It skips the writes that have
 // already arrived from other peers.
 func (a *Applier) applyRemote(g *group, b *remoteBatch) error {
 	if !a.Tracker.Current().IsPeer(b.peer) {
 		b.err = tracker.ErrStranger
 		return nil
 	}
-	limit := g.bytes + batchBytes // the writes of clients must not slow a stream down
+	limit := a.state.work() + batchWork // the writes of clients must not slow a stream down
 	for i := range b.entries {
-		if g.bytes >= limit {
+		if a.state.work() >= limit {
 			b.rest = b.entries[i:]
 			break
 		}
@@ -445,9 +440,6 @@ func (a *Applier) writeAgain(g *group, old *codec.Entry) error {
 }
 
 func (a *Applier) applyEntry(g *group, e *codec.Entry) error {
-	before := a.state.bytes
-	err := a.state.apply(e)
 	g.applied++
-	g.bytes += a.state.bytes - before
-	return err
+	return a.state.apply(e)
 }

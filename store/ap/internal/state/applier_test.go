@@ -81,7 +81,7 @@ func TestRequestsBelowTheLowestOpenOneAreForgotten(t *testing.T) {
 			for key := range a.state.rows(rowRequest, &failed) {
 				t.Errorf("the request %x has a row", key)
 			}
-			siblings, err := a.state.siblings("k")
+			siblings, err := a.state.committed("k")
 			if len(siblings) != 1 || string(siblings[0].Value) != "v" {
 				t.Errorf("the key holds %v", siblings)
 			}
@@ -195,7 +195,7 @@ func TestCommitsToALargeKeyAreBounded(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
 				a := start(t, "n1", c.members...)
 				a.cfg.Committed = func(writes, _ int, _ time.Duration) {
-					if writes > batchBytes/store.MaxValue {
+					if writes > 2 {
 						t.Errorf("a commit has %d writes", writes)
 					}
 				}

@@ -59,7 +59,8 @@ func (s *state) sweep(from []byte, stable *causal.History) (next []byte, err err
 	s.begin()
 	left, swept := sweepKeys, false
 	for row := range view.Scan(from, []byte{rowGone + 1}, &err) {
-		if left--; left < 0 {
+		left--
+		if left < 0 || s.work() >= batchWork {
 			next = slices.Clone(row)
 			break
 		}

@@ -75,13 +75,13 @@ func dueRow(due uint64, d causal.Dot) []byte {
 // possible times, because an earlier life of this replica may have accepted the write.
 func (s *state) schedule(key string, before, after []causal.Sibling) {
 	for _, was := range before {
-		if was.Deadline > 0 && !slices.ContainsFunc(after, sameDot(was)) && !mutant.M40 {
+		if was.Deadline > 0 && !causal.Holds(after, was.Dot) && !mutant.M40 {
 			s.batch.Delete(dueRow(was.Deadline, was.Dot))
 			s.batch.Delete(dueRow(was.Deadline+s.grace, was.Dot))
 		}
 	}
 	for _, is := range after {
-		if is.Deadline == 0 || slices.ContainsFunc(before, sameDot(is)) || mutant.M41 {
+		if is.Deadline == 0 || causal.Holds(before, is.Dot) || mutant.M41 {
 			continue
 		}
 		due := is.Deadline
@@ -93,10 +93,6 @@ func (s *state) schedule(key string, before, after []causal.Sibling) {
 			s.next = due
 		}
 	}
-}
-
-func sameDot(a causal.Sibling) func(causal.Sibling) bool {
-	return func(b causal.Sibling) bool { return a.Dot == b.Dot }
 }
 
 // overdue is a value that is due to be deleted.
@@ -161,13 +157,13 @@ func (a *Applier) expire(g *group) error {
 		return err
 	}
 	for _, o := range list {
-		if g.bytes >= batchBytes {
+		if a.state.work() >= batchWork {
 			a.state.next = now // the next commit continues
 			break
 		}
 		g.swept++
 		a.state.batch.Delete(o.row)
-		siblings, err := a.state.siblings(o.key)
+		siblings, _, err := a.state.names(o.key)
 		if err != nil {
 			return err
 		}
@@ -175,7 +171,7 @@ func (a *Applier) expire(g *group) error {
 		if mutant.M40 {
 			ends = dotsOf(siblings)
 		}
-		if !slices.ContainsFunc(siblings, func(s causal.Sibling) bool { return s.Dot == o.dot }) && (!mutant.M40 || len(ends) == 0) {
+		if !causal.Holds(siblings, o.dot) && (!mutant.M40 || len(ends) == 0) {
 			continue // a stale row, written with a different grace
 		}
 		if err := a.logExpiry(g, o.key, ends); err != nil {

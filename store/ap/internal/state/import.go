@@ -48,7 +48,7 @@ func (a *Applier) importKeys(batch *logpb.Import) error {
 	}
 	now := a.Tracker.Clocks.Now()
 	for _, k := range batch.Keys {
-		have, err := a.state.siblings(k.Key)
+		have, err := a.state.committed(k.Key)
 		if err != nil {
 			return storageError{err}
 		}

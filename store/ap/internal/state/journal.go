@@ -32,6 +32,7 @@ type journal struct {
 	cuts     []cut    // places where it can be cut, in order
 	recent   []logged // the end of the log, including the entries of the current batch
 	held     int      // size of recent in bytes
+	dropped  int      // size of the entries before recent that its array may still refer to
 	added    int      // number of entries in recent that belong to the current batch
 }
 
@@ -69,8 +70,11 @@ func (s *state) writeLog() {
 	s.space.Appended([]byte{rowLog}, s.batch.Len()-before)
 	s.added = 0
 	for s.held > recentBytes {
-		s.held -= len(s.recent[0].raw) + len(s.recent[0].siblingsRow)
-		s.recent = s.recent[1:]
+		size := len(s.recent[0].raw) + len(s.recent[0].siblingsRow)
+		s.recent, s.held, s.dropped = s.recent[1:], s.held-size, s.dropped+size
+	}
+	if s.dropped > recentBytes { // views share the array, so its dropped entries cannot be cleared
+		s.recent, s.dropped = append([]logged(nil), s.recent...), 0
 	}
 }
 

@@ -3,6 +3,7 @@ package state
 import (
 	"bytes"
 	"slices"
+	"sync"
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -20,6 +21,7 @@ var (
 type cached struct {
 	siblings []causal.Sibling
 	partial  bool
+	tooLarge bool           // for the cache, which then has no siblings
 	size     int            // of the key's row, with its values
 	linked   engine.ValueID // the value to which the row links, if any
 }
@@ -33,44 +35,79 @@ func (s *state) siblings(key string) ([]causal.Sibling, error) {
 	return s.read(key)
 }
 
-// names returns the same as siblings, but may omit a value. partial reports whether it did.
+// committed returns the siblings of a key while no batch is open.
+func (s *state) committed(key string) ([]causal.Sibling, error) {
+	s.begin()
+	defer s.drop()
+	return s.siblings(key)
+}
+
+// names returns the same as siblings, but may omit a value. partial reports whether it did. A batch must be open.
 func (s *state) names(key string) (siblings []causal.Sibling, partial bool, err error) {
-	c, ok := s.pending[key]
-	if !ok {
-		c, ok = s.cache.Get(key)
+	c, ok := s.lookUp(key)
+	if !ok && s.wasEmpty && s.cache.Complete() {
+		return nil, false, nil
 	}
-	if !ok && (!s.wasEmpty || !s.cache.Complete()) {
-		c, err = s.readRow(key, false)
+	if !c.partial {
+		s.touch(c.size)
+	}
+	if !ok || c.tooLarge {
+		c, err = s.readRow(key)
 	}
 	return c.siblings, c.partial, err
 }
 
-// read returns the siblings of a key from the engine. The batch must not have changed the key.
-func (s *state) read(key string) ([]causal.Sibling, error) {
-	c, err := s.readRow(key, true)
-	return c.siblings, err
+// lookUp returns the row of a key if the batch or the cache has it.
+func (s *state) lookUp(key string) (cached, bool) {
+	if c, ok := s.pending[key]; ok {
+		return c, true
+	}
+	return s.cache.Get(key)
 }
 
-// readRow reads the row of a key into pending. It omits a linked value unless whole is set.
-func (s *state) readRow(key string, whole bool) (c cached, err error) {
+// read returns the siblings of a key for which names has omitted the value.
+func (s *state) read(key string) ([]causal.Sibling, error) {
+	c, _ := s.lookUp(key)
+	s.touch(c.size)
+	row, _, err := s.space.Get(keyRow(key))
+	if err == nil {
+		row, err = s.space.Expand(row)
+	}
+	if err == nil {
+		c.siblings, err = codec.DecodeSiblings(row)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.partial = false
+	s.pending[key] = c
+	return c.siblings, nil
+}
+
+// readRow reads the row of a key into pending. It omits a linked value.
+func (s *state) readRow(key string) (c cached, err error) {
 	stored, _, err := s.space.Get(keyRow(key))
 	if err != nil {
 		return c, err
 	}
-	row, links, err := engine.Hollow(stored)
-	if len(links) > 0 {
-		c.linked, c.partial = links[0].Value, !whole
-		if whole {
-			row, err = s.space.Expand(stored)
+	if s.touched+len(stored) > turnBytes && !s.batch.TryTurn() {
+		s.batch.AwaitTurn() // without the row, which would stay in memory meanwhile
+		return s.readRow(key)
+	}
+	s.touch(len(stored))
+	err = engine.Peek(stored, func(row []byte, links []engine.Link) (err error) {
+		c.size = len(row)
+		if len(links) > 0 {
+			c.linked, c.partial = links[0].Value, true
+			c.siblings, err = codec.DecodeNames(row)
+		} else if len(row) > 0 {
+			c.siblings, err = codec.DecodeSiblings(row)
 		}
-	}
-	if err == nil && len(row) > 0 {
-		c.siblings, err = codec.DecodeSiblings(row)
-	}
+		return err
+	})
 	if err != nil {
 		return cached{}, err
 	}
-	c.size = len(row)
 	s.pending[key] = c
 	return c, nil
 }
@@ -79,6 +116,9 @@ func (s *state) readRow(key string, whole bool) (c cached, err error) {
 func (s *state) remember() {
 	for key, c := range s.pending {
 		c.partial = c.partial || isSole(c.siblings)
+		if !c.partial && !s.cache.Fits(c.size) {
+			c.siblings, c.tooLarge = nil, true
+		}
 		size := 0
 		for i := range c.siblings {
 			one := &c.siblings[i]
@@ -102,13 +142,13 @@ func isSole(siblings []causal.Sibling) bool {
 // siblingCost is the approximate size of a sibling without its value, in bytes.
 const siblingCost = 100
 
+// rowBuffers holds buffers in which the rows of keys are encoded.
+var rowBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
 // store replaces the siblings of a key, which the batch has looked up before. If value is not zero, it
 // names the stored value of the only sibling, and the row links to it.
 func (s *state) store(key string, before, siblings []causal.Sibling, value engine.ValueID) {
-	was, ok := s.pending[key]
-	if !ok {
-		was, _ = s.cache.Get(key)
-	}
+	was, _ := s.lookUp(key)
 	s.size.Add(key, -was.liveBytes(len(key)))
 	if was.linked != (engine.ValueID{}) {
 		s.values.Release(s.batch, was.linked, was.size)
@@ -122,21 +162,21 @@ func (s *state) store(key string, before, siblings []causal.Sibling, value engin
 		}
 		return
 	}
-	s.row = codec.AppendSiblings(s.row[:0], siblings)
-	now := cached{siblings: siblings, size: len(s.row), linked: value}
+	buffer := rowBuffers.Get().(*[]byte)
+	defer rowBuffers.Put(buffer)
+	*buffer = codec.AppendSiblings((*buffer)[:0], siblings)
+	encoded := *buffer
+	now := cached{siblings: siblings, size: len(encoded), linked: value}
 	s.pending[key] = now
 	s.size.Add(key, now.liveBytes(len(key)))
 	if value != (engine.ValueID{}) {
 		s.values.Claim(s.batch, value)
-		s.batch.SetLinked(keyRow(key), s.row, siblingValues.Links(s.row, value.Index))
+		s.batch.SetLinked(keyRow(key), encoded, siblingValues.Links(encoded, value.Index))
 	} else {
-		name, row := s.batch.Row(1+len(key), len(s.row))
+		name, row := s.batch.Row(1+len(key), len(encoded))
 		name[0] = rowKey
 		copy(name[1:], key)
-		copy(row, s.row)
-	}
-	if cap(s.row) > batchBytes {
-		s.row = nil // the group would keep it for ever
+		copy(row, encoded)
 	}
 	if slices.ContainsFunc(siblings, causal.Sibling.Gone) {
 		s.batch.Set(goneRow(key), nil)

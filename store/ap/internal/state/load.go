@@ -26,7 +26,7 @@ func (a *Applier) Load(entries []codec.Entry) (last causal.Dot, rest []codec.Ent
 // commitOwn is the part of Load that runs on the applier.
 func (a *Applier) commitOwn(entries []codec.Entry) (last causal.Dot, rest []codec.Entry, err error) {
 	a.state.begin()
-	for limit := a.state.bytes + batchBytes; len(entries) > 0 && a.state.bytes < limit; entries = entries[1:] {
+	for ; len(entries) > 0 && a.state.work() < batchWork; entries = entries[1:] {
 		e := &entries[0]
 		last = a.nextDot()
 		e.Dot = last

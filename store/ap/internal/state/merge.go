@@ -210,7 +210,7 @@ func (s *state) install(of Summary, sync bool) error {
 			s.drop()
 			return err
 		}
-		if s.batch.Len() < installBytes {
+		if s.work() < installBytes {
 			continue
 		}
 		s.size.Save(s.batch)

@@ -37,7 +37,11 @@ func (c cached) liveBytes(keyLength int) int {
 
 // storedLiveBytes is liveBytes for the row of a key. It ignores damage, which reads and scrubs report.
 func storedLiveBytes(key, stored []byte) int {
-	row, _, _ := engine.Hollow(stored)
-	siblings, _ := codec.DecodeSiblings(row)
-	return cached{siblings: siblings, size: len(row)}.liveBytes(len(key))
+	var c cached
+	_ = engine.Peek(stored, func(row []byte, _ []engine.Link) (err error) {
+		c.size = len(row)
+		c.siblings, err = codec.DecodeNames(row)
+		return err
+	})
+	return c.liveBytes(len(key))
 }

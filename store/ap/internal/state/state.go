@@ -100,7 +100,8 @@ type state struct {
 	pending  map[string]cached  // keys that the batch has read or changed
 	cache    recent.Map[cached] // of committed keys
 	wasEmpty bool               // no key had siblings when the replica was opened
-	row      []byte             // reused to encode rows
+	touched  int                // bytes of the rows of keys that the batch has looked up
+	began    uint64             // journal.bytes before the batch
 }
 
 // load reads the state as of the last commit, and completes a merge that a crash interrupted.
@@ -160,7 +161,28 @@ func (s *state) loadSelf(self []byte) (err error) {
 }
 
 // begin starts a batch. It ends with commit or drop.
-func (s *state) begin() { s.batch = s.space.Batch() }
+func (s *state) begin() { s.batch, s.touched, s.began = s.space.Batch(), 0, s.bytes }
+
+const (
+	// batchWork is the work at which a batch is closed. It limits the memory of a commit, and the time that a write waits
+	// for others.
+	batchWork = 4 << 20
+	// turnBytes is the size of the rows that a batch may look up without a turn of the engine. Turns limit the memory of
+	// all groups together.
+	turnBytes = 256 << 10
+)
+
+// work returns the bytes that the batch has looked up, written and logged. The size of the writes says little about
+// them: a small write rewrites all siblings of its key, and even a refused one reads them.
+func (s *state) work() int { return s.touched + s.batch.Len() + int(s.bytes-s.began) }
+
+// touch counts n bytes of a key's row that the batch is about to use. It may wait for a turn.
+func (s *state) touch(n int) {
+	s.touched += n
+	if s.touched > turnBytes {
+		s.batch.AwaitTurn()
+	}
+}
 
 func (s *state) drop() {
 	s.batch.Close()
@@ -204,7 +226,7 @@ func (s *state) storeWrite(e *codec.Entry, before, after []causal.Sibling) error
 		}
 	}
 	s.store(e.Key, before, after, value)
-	if !slices.ContainsFunc(after, func(is causal.Sibling) bool { return is.Dot == e.Dot }) {
+	if !causal.Holds(after, e.Dot) {
 		if s.removedShared {
 			s.removed, s.removedShared = s.removed.Clone(), false
 		}

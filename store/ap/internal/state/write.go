@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -31,12 +30,9 @@ const (
 	queueBytes = 64 << 20
 )
 
-// A replica refuses a put that would leave more than maxSiblings concurrent values under a key or, with the
-// policy siblings, more than maxSiblingBytes. Replicas on different sides of a partition may exceed both
+// A replica refuses a put that would leave more than maxSiblings concurrent values under a key, or more than
+// maxSiblingBytes, because each write rewrites them all. Replicas on different sides of a partition may exceed both
 // together, because writes of other replicas are always applied.
-//
-// Earlier releases could read keys up to maxSiblingBytes, and lww keys of any size. So neither a lower limit
-// nor one for lww is possible without refusing writes that have worked.
 const (
 	maxSiblings     = 64
 	maxSiblingBytes = 5 << 20
@@ -88,7 +84,7 @@ func (w *Write) withdraw(ctx context.Context, why error) (Result, error) {
 
 func newWriteQueue(rounds *groupcommit.Rounds) *groupcommit.Queue[*Write] {
 	return groupcommit.New(groupcommit.Limit{Writes: queueLen, Bytes: queueBytes},
-		groupcommit.Limit{Writes: queueLen, Bytes: batchBytes}, (*Write).size, rounds)
+		groupcommit.Limit{Writes: queueLen, Bytes: batchWork / 2}, (*Write).size, rounds)
 }
 
 // Write executes a write, and returns when it is as durable as the keyspace demands. The error is Unknown if
@@ -127,7 +123,7 @@ func (a *Applier) Write(ctx context.Context, w *Write) (Result, error) {
 
 // gatherLocal executes queued writes of clients.
 func (a *Applier) gatherLocal(g *group) error {
-	for g.bytes < batchBytes {
+	for a.state.work() < batchWork {
 		w := a.nextLocal(g)
 		if w == nil {
 			return nil
@@ -257,7 +253,7 @@ func (a *Applier) decide(w *Write, siblings []causal.Sibling) (causal.Write, Res
 	}
 	own := siblings
 	if w.Cmd.Field != "" {
-		own = slices.DeleteFunc(slices.Clone(siblings), func(s causal.Sibling) bool { return s.Field != w.Cmd.Field })
+		own = ofField(siblings, w.Cmd.Field)
 	}
 	did := Result{Found: len(own) > 0}
 	supersedes, err := a.superseded(w, own)
@@ -270,6 +266,16 @@ func (a *Applier) decide(w *Write, siblings []causal.Sibling) (causal.Write, Res
 		Field:      w.Cmd.Field,
 		Value:      w.Cmd.Value,
 	}, did, err
+}
+
+// ofField returns the siblings of a member or a field.
+func ofField(siblings []causal.Sibling, field string) (own []causal.Sibling) {
+	for i := range siblings {
+		if siblings[i].Field == field {
+			own = append(own, siblings[i])
+		}
+	}
+	return own
 }
 
 // superseded returns the dots of the siblings that the write supersedes.
@@ -291,8 +297,9 @@ func (a *Applier) superseded(w *Write, siblings []causal.Sibling) ([]causal.Dot,
 // room returns an error if a put would leave too many values under the key.
 func (a *Applier) room(w *Write, siblings []causal.Sibling, supersedes []causal.Dot) error {
 	count, size := 1, len(w.Cmd.Field)+len(w.Cmd.Value)
+	superseded := causal.SetOf(supersedes)
 	for _, s := range siblings {
-		if !slices.Contains(supersedes, s.Dot) {
+		if !superseded.Has(s.Dot) {
 			count, size = count+1, size+len(s.Field)+len(s.Value)
 		}
 	}
@@ -306,7 +313,7 @@ func (a *Applier) room(w *Write, siblings []causal.Sibling, supersedes []causal.
 		}
 	case !policy.Fields() && count > maxSiblings:
 		return tooManySiblings("the key has %d concurrent values, the limit is %d", len(siblings), maxSiblings)
-	case policy == store.Siblings && size > maxSiblingBytes:
+	case size > maxSiblingBytes:
 		return tooManySiblings("the key would have %d concurrent values of %d bytes together, the limit is %d bytes",
 			count, size, maxSiblingBytes)
 	}
