@@ -4,6 +4,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"sort"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -128,10 +129,8 @@ func (t *Table) LeastGrant(user string, missing Rights, of Target) Grant {
 	if of.Keyspace == 0 {
 		g.Name, g.Prefix = Everything, ""
 	}
-	for !of.within(g.Prefix) {
-		_, size := utf8.DecodeLastRuneInString(g.Prefix)
-		g.Prefix = g.Prefix[:len(g.Prefix)-size]
-	}
+	longest := sort.Search(len(g.Prefix), func(n int) bool { return !of.within(g.Prefix[:n+1]) })
+	g.Prefix = strings.ToValidUTF8(g.Prefix[:longest], "") // the cut may be within a character
 	own, _ := t.Role(user)
 	for _, held := range own.Grants {
 		if held.Keyspace == g.Keyspace && held.Prefix == g.Prefix {

@@ -47,6 +47,14 @@ func TestIndexAgreesWithCheckingEachGrant(t *testing.T) {
 	}
 }
 
+func TestLeastGrantOfALongRangeTakesFewSteps(t *testing.T) {
+	of := Target{Keyspace: 7, Range: scan.Range{From: "eu/ä" + strings.Repeat("k", 4000), To: "eu/ö"}}
+	var g Grant
+	if n := testing.AllocsPerRun(1, func() { g = new(Table).LeastGrant("alice", Read, of) }); n > 100 || g.Prefix != "eu/" {
+		t.Errorf("%v allocations for the prefix %.20q, want eu/", n, g.Prefix)
+	}
+}
+
 // largeRole returns a role with 1000 grants, whose prefixes differ only at their end.
 func largeRole(name string, prefixSize int) Role {
 	role := Role{Name: name}
