@@ -165,7 +165,11 @@ func (b *balancer) relieve(from int, targets []int, eligible func(*movable) bool
 	for _, to := range targets {
 		groups, known := byZone[b.zone[to]]
 		if !known {
-			groups = slices.DeleteFunc(slices.Clone(b.on[from]), func(g *movable) bool { return !eligible(g) || !b.keepsZones(g, from, to) })
+			for _, g := range b.on[from] {
+				if eligible(g) && b.keepsZones(g, from, to) {
+					groups = append(groups, g)
+				}
+			}
 			byZone[b.zone[to]] = groups
 		}
 		var best *movable

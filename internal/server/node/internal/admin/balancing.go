@@ -13,10 +13,12 @@ func (a *Server) BalancePlan(ctx context.Context, _ *kvpb.BalancePlanRequest) (*
 		return nil, a.noCatalog()
 	}
 	t := a.cfg.Catalog.Topology()
-	if len(shard.Balance(t)) > 0 { // otherwise no node has to be asked
+	plan := shard.Balance(t)
+	if len(plan) > 0 { // otherwise no node has to be asked
 		t.Space = a.cfg.Placement.Space(ctx, t)
+		plan = shard.Balance(t)
 	}
-	return &kvpb.BalancePlanResponse{Paused: a.cfg.Catalog.BalancingPaused(), Running: toMoves(shard.Relocating(t)), Planned: toMoves(shard.Balance(t))}, nil
+	return &kvpb.BalancePlanResponse{Paused: a.cfg.Catalog.BalancingPaused(), Running: toMoves(shard.Relocating(t)), Planned: toMoves(plan)}, nil
 }
 
 func toMoves(list []shard.Relocation) (moves []*kvpb.ReplicaMove) {
