@@ -166,6 +166,9 @@ func (s *state) store(key string, before, siblings []causal.Sibling, value engin
 	defer rowBuffers.Put(buffer)
 	*buffer = codec.AppendSiblings((*buffer)[:0], siblings)
 	encoded := *buffer
+	if was.size > 2*max(len(encoded), siblingCost) { // the engine would not notice that most of the row is gone
+		s.batch.DeleteSized(keyRow(key), was.size)
+	}
 	now := cached{siblings: siblings, size: len(encoded), linked: value}
 	s.pending[key] = now
 	s.size.Add(key, now.liveBytes(len(key)))
