@@ -26,9 +26,14 @@ func (a *Server) Access(ctx context.Context, _ *kvpb.AccessRequest) (*kvpb.Acces
 }
 
 // accessResponse returns a response whose users and roles are already encoded. A cluster may have a million tokens,
-// and a message for each would take four times the memory.
+// and a message for each would take three times the memory.
 func accessResponse(caller string, users []auth.User, roles []auth.Role) (_ *kvpb.AccessResponse, err error) {
-	var encoded []byte
+	const userBytes, tokenBytes = 80, 22 // about; a buffer that grows would be copied many times
+	size := 0
+	for _, u := range users {
+		size += userBytes + tokenBytes*len(u.Tokens)
+	}
+	encoded := make([]byte, 0, size)
 	add := func(part *kvpb.AccessResponse) { // the lists of concatenated messages are joined
 		if err == nil {
 			encoded, err = proto.MarshalOptions{}.MarshalAppend(encoded, part)
