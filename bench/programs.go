@@ -12,7 +12,7 @@ import (
 )
 
 // release is the release of dialkv that this checkout is compared with.
-const release = "0.8.0"
+const release = "0.9.0"
 
 // programs are the paths of kvctl. Each starts its nodes with the kvnode beside it.
 type programs struct {

@@ -46,6 +46,7 @@ const (
 	ProgressReports
 	LeaseExtensions
 	LongCopyNames
+	EntryBudgets
 )
 
 var table = [...]struct {
@@ -77,6 +78,7 @@ var table = [...]struct {
 	ProgressReports:  {6, "progress reports and smaller heartbeats between cp replicas"},
 	LeaseExtensions:  {6, "renewing a lease without waiting for the log"},
 	LongCopyNames:    {6, "concurrent migrations of keyspaces whose names share 45 bytes"},
+	EntryBudgets:     {7, "a limit on the work of each cp log entry"},
 }
 
 // Allows reports whether a cluster of version v may use f.

@@ -36,15 +36,12 @@ const (
 	sixthRelease   = "0.6.0"
 	seventhRelease = "0.7.0"
 	eighthRelease  = "0.8.0"
+	ninthRelease   = "0.9.0"
 )
 
 var releases = []string{
 	firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease, eighthRelease,
-}
-
-// knowsNewestVersion reports whether a kvctl of releasedKvctl knows the newest cluster version of this build.
-func knowsNewestVersion(released string) bool {
-	return clusterversion.Newest == 6 && isSince(released, seventhRelease)
+	ninthRelease,
 }
 
 // isSince reports whether a kvctl of releasedKvctl belongs to the release oldest or to a later one.
@@ -80,7 +77,7 @@ func withReleasesSince(t *testing.T, oldest string, test func(t *testing.T, rele
 
 // A cluster of the released programs is upgraded node by node, and one node goes back and forth,
 // while clients of both builds use it. Then the upgrade is finished while nodes are killed. The release
-// refuses the cluster, unless it knows the newest version. No acknowledged write is lost, and the new kvctl
+// refuses the cluster. No acknowledged write is lost, and the new kvctl
 // reads the files of the released one.
 func TestReleasedClusterIsUpgradedWhileInUse(t *testing.T) {
 	withEachRelease(t, func(t *testing.T, released string) { upgradeWhileInUse(t, past{released: released}) })
@@ -110,16 +107,8 @@ type past struct {
 	finished bool   // released has finished its own upgrade from founder
 }
 
-// reachedNewestVersion reports whether the programs have left the cluster at the newest cluster version of this build.
-func (p past) reachedNewestVersion() bool {
-	if p.founder != "" && !p.finished {
-		return knowsNewestVersion(p.founder)
-	}
-	return knowsNewestVersion(p.released)
-}
-
 func upgradeWhileInUse(t *testing.T, past past) {
-	released, outdated := past.released, !knowsNewestVersion(past.released)
+	released := past.released
 	dir := t.TempDir()
 	home, session, snapshot := filepath.Join(dir, "home"), filepath.Join(dir, "session"), filepath.Join(dir, "orders.snap")
 	t.Cleanup(func() { stopClusters(t, home) })
@@ -180,14 +169,12 @@ func upgradeWhileInUse(t *testing.T, past past) {
 		if said := now("delete", "orders", "--prefix", "old/", "--yes", "-o", "json"); !oneDeleted.MatchString(said) {
 			t.Errorf("after a restart of %s, the delete of a prefix says %s", step.node, said)
 		}
-		if outdated && step.earlier != "" {
+		if step.earlier != "" {
 			fails(t, home, "nothing was changed: "+step.earlier+" runs an earlier release", kvctl(t), "cluster", "upgrade", "--yes")
 		}
 	}
-	if !past.reachedNewestVersion() {
-		checkUpgradeIsUnfinished(t, home, p)
-		finishUnderKills(t, home, p)
-	}
+	checkUpgradeIsUnfinished(t, home, p)
+	finishUnderKills(t, home, p)
 	if said := now("cluster", "upgrade"); !strings.Contains(said, "the upgrade is finished") {
 		t.Errorf("with nothing left to do, the command says:\n%s", said)
 	}
@@ -195,11 +182,7 @@ func upgradeWhileInUse(t *testing.T, past past) {
 		w.awaitWrites(t, 20)
 		w.stop()
 	}
-	if outdated {
-		checkReleaseIsRefused(t, home, released, p)
-	} else {
-		before("node", "restart", "n1", "--timeout", "3m")
-	}
+	checkReleaseIsRefused(t, home, released, p)
 	for _, node := range p.Nodes() {
 		at, err := p.Client(t.Context(), node)
 		if err != nil {
@@ -225,11 +208,7 @@ func upgradeWhileInUse(t *testing.T, past past) {
 	if got := now("get", "orders/kept", "--timeout", "30s"); got != "first" {
 		t.Errorf("after the released snapshot was restored, orders/kept is %q", got)
 	}
-	if outdated {
-		fails(t, home, "the joining node runs an earlier release", released, "cluster", "add")
-	} else {
-		before("cluster", "add")
-	}
+	fails(t, home, "the joining node runs an earlier release", released, "cluster", "add")
 }
 
 // checkUpgradeIsUnfinished checks a cluster whose nodes run this build, and whose version is not the newest.

@@ -9,7 +9,7 @@
 //	go -C tools run ./compat rows       the rows that cp replicas store for random commands
 //	go -C tools run ./compat behavior   failures and latency of random workloads; -h lists its flags
 //	go -C tools run ./compat cost       the instructions of a put and a get; -h lists its flags
-//	go -C tools run ./compat programs 0.8.0
+//	go -C tools run ./compat programs 0.9.0
 //	                                    print the directory with kvctl and kvnode of that release
 //	go -C tools run ./compat types windows darwin
 //	                                    whether the code compiles for these systems

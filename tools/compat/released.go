@@ -25,6 +25,7 @@ var releases = []release{
 	{"0.6.0", "c7b9f921e3f1e79548a845c5b9d1b127334c12f4"},
 	{"0.7.0", "c59d02ffca2242c574322ed05133411bdda83d8e"},
 	{"0.8.0", "5c54f7e6ccc179acb29a222a0af2cc80cbf28bd4"},
+	{"0.9.0", "5827ec383daa5506873cfaad2c7d6f24c8b14529"},
 }
 
 // String returns the number.

@@ -73,7 +73,7 @@ func commitName(ctx context.Context) (string, error) {
 	return strings.TrimSpace(string(next)) + "-" + count + "-g" + described, err
 }
 
-// versionFile has the name of builds before the next release, such as v0.9.0-dev.
+// versionFile has the name of builds before the next release, such as v0.10.0-dev.
 const versionFile = "internal/server/node/VERSION"
 
 // version returns the name without the v.

@@ -11,7 +11,7 @@ import (
 // github.com/dialkv/dialkv/internal/server/node.release=NAME".
 var release string
 
-// unreleased is the name of builds before the next release, such as v0.9.0-dev. tools/dist reads the file too.
+// unreleased is the name of builds before the next release, such as v0.10.0-dev. tools/dist reads the file too.
 //
 //go:embed VERSION
 var unreleased string
