@@ -18,8 +18,8 @@ import (
 // processors of their nodes, so with more of them each command would only take longer.
 const prefixGroups = 4
 
-// prefixTimeout is the least default timeout of a command that deletes a prefix. A million keys take a
-// busy node longer than the usual timeout.
+// prefixTimeout is the least default timeout of a command that deletes a prefix. On a slow disk, its keys take
+// a busy node longer than the usual timeout.
 const prefixTimeout = 30 * time.Second
 
 // PrefixResult is the result of DeletePrefix. After an error it counts the keys whose outcome is known.
@@ -33,7 +33,7 @@ type PrefixResult struct {
 // limits each command, page and batch. Without it and without a deadline, a cp command has at least 30 s.
 //
 // On cp one command deletes the keys of a group at one revision. It needs permission to write to the whole prefix. A
-// group needs further commands if it has more than a million of the keys, or fewer with leases or large values. If a
+// group needs further commands if it has more than 65,536 of the keys, or fewer with leases or large values. If a
 // command deletes more than 4096 keys, or more than 1 MiB of them, watches that overlap the prefix get no events for
 // it, and fail with Compacted.
 //

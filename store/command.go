@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -106,6 +107,13 @@ func (c Command) Name() string {
 	return c.Op.String()
 }
 
+// OnlyReads reports whether the command is a transaction whose steps are all gets. Like a read, it may be
+// repeated, and its outcome is never Unknown.
+func (c Command) OnlyReads() bool {
+	writes := func(s Step) bool { return s.Op != Get }
+	return c.Op == Transact && c.Txn != nil && !slices.ContainsFunc(c.Txn.Then, writes) && !slices.ContainsFunc(c.Txn.Else, writes)
+}
+
 // QueuePrefix returns Key up to and including its last slash, or "" if it has none: see Enqueue.
 func (c Command) QueuePrefix() string { return c.Key[:strings.LastIndexByte(c.Key, '/')+1] }
 
@@ -114,7 +122,8 @@ func (c Command) QueuePrefix() string { return c.Key[:strings.LastIndexByte(c.Ke
 // be done, nothing is.
 //
 // The ID of a lease is a revision, so a branch with several TTLs takes a revision for each, and is done
-// at the last. The values that SetTTL and RemoveTTL write again count toward MaxRequest.
+// at the last. The values that SetTTL and RemoveTTL write again count toward MaxRequest. MaxTxnRead and
+// MaxTxnCompared limit the stored values that it reads.
 type Txn struct {
 	If         []Compare
 	Then, Else []Step

@@ -19,6 +19,12 @@ const (
 	MaxSteps    = 128     // takes the place of MaxTxnSteps at cluster version 1
 	MaxRequest  = 3 << 20 // bytes of keys and values in a Txn
 
+	// MaxTxnRead is the bytes of the values that the gets of a Txn return. With the rest of the result they fit into a message.
+	MaxTxnRead = 5_000_000
+	// MaxTxnCompared is the bytes of the stored values that a Txn compares. A key counts once, and only if the size of
+	// its value does not decide its comparisons.
+	MaxTxnCompared = 16 << 20
+
 	MinKeyTTL = time.Millisecond           // of a key
 	MaxKeyTTL = 100 * 365 * 24 * time.Hour // of a key
 

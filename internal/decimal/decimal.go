@@ -10,6 +10,14 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
+// MaxLength is the length of the longest integer.
+const MaxLength = len("-9223372036854775808")
+
+// NotInteger returns the error of Sum for a value of size bytes that is no integer.
+func NotInteger(size int) error {
+	return &store.Error{Code: store.Invalid, Reason: store.NotInteger, Msg: fmt.Sprintf("the key holds %d bytes that are no decimal integer", size)}
+}
+
 // Parse parses an integer in the one form that an increment accepts: without a plus, spaces or leading zeros.
 func Parse(text []byte) (n int64, ok bool) {
 	n, err := strconv.ParseInt(string(text), 10, 64)
@@ -24,8 +32,7 @@ func Sum(value []byte, found bool, delta int64) ([]byte, error) {
 	}
 	n, ok := Parse(value)
 	if !ok {
-		msg := fmt.Sprintf("the key holds %d bytes that are no decimal integer", len(value))
-		return nil, &store.Error{Code: store.Invalid, Reason: store.NotInteger, Msg: msg}
+		return nil, NotInteger(len(value))
 	}
 	if delta > 0 && n > math.MaxInt64-delta || delta < 0 && n < math.MinInt64-delta {
 		msg := fmt.Sprintf("%d and %d make more than 64 bits hold", n, delta)

@@ -124,6 +124,15 @@ func assemble(buffer, row []byte, fill func(l Link, place []byte) error) ([]byte
 	return whole, links, nil
 }
 
+// Split returns the bytes of a row without its linked values, and the links. The bytes refer to row.
+func Split(row []byte) (rest []byte, links []Link, err error) {
+	if !isLinked(row) {
+		return row, nil, nil
+	}
+	links, rest, _, err = parseLinks(row)
+	return rest, links, err
+}
+
 // Hollow returns a row with zeros in place of its linked values, and the links. It reads nothing, and
 // serves callers that need only the other fields. A row without links is returned as it is.
 func Hollow(row []byte) ([]byte, []Link, error) {

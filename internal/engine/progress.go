@@ -14,9 +14,6 @@ import (
 // the disk is only slow.
 func (e *Engine) Progress() uint64 { return e.progress.Load() }
 
-// NoteProgress makes Progress grow. A caller that reads for a long time shows with it that the disk answers.
-func (e *Engine) NoteProgress() { e.progress.Add(1) }
-
 // SyncTimes returns how many syncs of the log have completed, and their total duration. Unlike Figures, it is cheap.
 func (e *Engine) SyncTimes() (count int64, total time.Duration) {
 	e.syncTimes.mu.Lock()

@@ -213,6 +213,10 @@ const fixedRights = "no user loses a permission or a token during a run"
 // Missed lists the planted bugs that no plan catches.
 var Missed = []Unseen{
 	{
+		"ExpandWithoutBound", "all results stay correct, and virtual time does not pass while a replica computes: only its counted work and its allocations differ",
+		"store/cp/internal/kvstate", "TestWorkOfAnEntryIsBounded",
+	},
+	{
 		"M15", "a node must start while it is cut off, with its clock set back, and a write it takes before it hears of others must remain the last of its key: of about thirty such writes in two minutes of the fault jump, none remained",
 		"store/ap", "TestStampsDoNotFallAcrossARestart",
 	},

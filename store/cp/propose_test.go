@@ -26,7 +26,7 @@ func TestQueueForTheLogIsBoundedByCountAndByBytes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
-				r := &proposer{queue: newQueue(nil)}
+				r := &proposer{queue: newQueue(nil), expensive: newQueue(nil)}
 				command := &logpb.Command{Op: logpb.Command_OP_PUT, Key: "k", Value: limit.value}
 				refused := func() bool {
 					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -63,7 +63,7 @@ func TestQueueForTheLogIsBoundedByCountAndByBytes(t *testing.T) {
 				if refused() {
 					t.Error("refused after the log had taken some")
 				}
-				r.refuseQueued()
+				r.refuse(r.queue)
 				if n := r.queue.Bytes(); n != 0 {
 					t.Errorf("%d bytes wait in an empty queue", n)
 				}
@@ -85,7 +85,7 @@ func TestEntryWaitsOnlyForCallersWhoAreExpected(t *testing.T) {
 		"the entry is full":   {last: 64, come: 2, size: batchBytes},
 	} {
 		linktest.Bubble(t, func(t *testing.T) {
-			r := &proposer{queue: newQueue(nil)}
+			r := &proposer{queue: newQueue(nil), expensive: newQueue(nil)}
 			r.queue.Committed(c.last, took)
 			first := time.Now().Add(c.after + time.Millisecond)
 			time.AfterFunc(time.Until(first), func() {

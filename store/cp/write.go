@@ -3,6 +3,7 @@ package cp
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -54,6 +55,9 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 	}
 	p.began, p.progress = began, r.Progress()
 	answer, err := r.proposer.await(ctx, p)
+	if c.OnlyReads() && errors.Is(err, store.Unknown) {
+		err = &store.Error{Code: store.Unavailable, Msg: "a majority has not confirmed the leader in time", Cause: store.AsError(err).Cause}
+	}
 	if err != nil {
 		return result, err
 	}
@@ -216,6 +220,9 @@ func commandOf(c *store.Command) *logpb.Command {
 		Delta: c.Delta, TtlMs: ttlMS(c.TTL), KeepTtl: c.KeepTTL, Lease: c.Lease, Txn: txnOf(c.Txn),
 		Deps: c.Deps, Owner: c.Owner,
 	}
+	if c.OnlyReads() { // a repetition reads again, so no session needs to keep the answer
+		out.Session, out.Number, out.Lowest = 0, 0, 0
+	}
 	if c.Op == store.DeletePrefix {
 		out.Key, out.Budget = c.Prefix, kvstate.PrefixBudget
 	}
@@ -276,6 +283,8 @@ func remainingOf(s *logpb.StepAnswer, expiry *kvstate.Expiry) time.Duration {
 // for other reasons have other codes.
 func tryFor(c store.Command, code store.Code) string {
 	switch {
+	case code == store.TooLarge && c.OnlyReads():
+		return "several transactions, or a scan"
 	case code == store.TooLarge && c.Op == store.Transact:
 		return "several transactions; a change of a TTL writes the value again"
 	case code == store.NotFound && c.Op == store.KeepAlive:
@@ -286,7 +295,7 @@ func tryFor(c store.Command, code store.Code) string {
 		return "a new lease, granted in the group of the key"
 	case code == store.QuotaExceeded && (c.TTL > 0 || (c.Txn != nil && slices.ContainsFunc(slices.Concat(c.Txn.Then, c.Txn.Else), hasTTL))):
 		return "one lease for several keys, or revoke unused leases"
-	case code == store.QuotaExceeded:
+	case code == store.QuotaExceeded, code == store.TooLarge && c.Lease != 0:
 		return "a second lease for the other keys"
 	}
 	return ""

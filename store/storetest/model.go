@@ -160,7 +160,7 @@ func (m *model) Write(ctx context.Context, c store.Command) (store.Result, error
 	if err != nil {
 		return store.Result{}, err
 	}
-	if !c.Request.Named() {
+	if !c.Request.Named() || c.OnlyReads() {
 		return m.apply(c)
 	}
 	return m.applyOnce(c)

@@ -126,7 +126,7 @@ func (d *comparison) repeat() {
 		d.Skip("nothing was sent")
 	}
 	both := rapid.SampledFrom(d.sent).Draw(d.T, "repeated")
-	d.write(commandPair{repeated(both.group), repeated(both.model)}, false)
+	d.write(commandPair{repeated(both.group), repeated(both.model)}, both.group.OnlyReads()) // that reads again
 }
 
 func (d *comparison) writeAP() {

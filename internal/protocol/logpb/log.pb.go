@@ -411,8 +411,11 @@ type Batch struct {
 	LeaderMs int64 `protobuf:"varint,3,opt,name=leader_ms,json=leaderMs,proto3" json:"leader_ms,omitempty"`
 	// The time since the entry that the leader proposed before, for the lease clock. It
 	// counts only if the entry is in the log with this term.
-	ElapsedMs     int64  `protobuf:"varint,4,opt,name=elapsed_ms,json=elapsedMs,proto3" json:"elapsed_ms,omitempty"`
-	Term          uint64 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
+	ElapsedMs int64  `protobuf:"varint,4,opt,name=elapsed_ms,json=elapsedMs,proto3" json:"elapsed_ms,omitempty"`
+	Term      uint64 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
+	// Once the commands have done so much work, further expensive ones are postponed. 0 is no limit, and
+	// also lifts the limits of a single command that came with it in cluster version 7.
+	Budget        uint64 `protobuf:"varint,6,opt,name=budget,proto3" json:"budget,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -478,6 +481,13 @@ func (x *Batch) GetElapsedMs() int64 {
 func (x *Batch) GetTerm() uint64 {
 	if x != nil {
 		return x.Term
+	}
+	return 0
+}
+
+func (x *Batch) GetBudget() uint64 {
+	if x != nil {
+		return x.Budget
 	}
 	return 0
 }
@@ -1873,22 +1883,24 @@ func (x *Session) GetOwner() string {
 
 // The kept answer of a numbered command.
 type Answer struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Code          string                 `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"` // of store.Code; empty is ok
-	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
-	Replaced      uint64                 `protobuf:"varint,4,opt,name=replaced,proto3" json:"replaced,omitempty"`
-	Found         bool                   `protobuf:"varint,5,opt,name=found,proto3" json:"found,omitempty"`
-	Value         []byte                 `protobuf:"bytes,6,opt,name=value,proto3" json:"value,omitempty"`
-	Msg           string                 `protobuf:"bytes,7,opt,name=msg,proto3" json:"msg,omitempty"`
-	Lease         uint64                 `protobuf:"varint,8,opt,name=lease,proto3" json:"lease,omitempty"`
-	TtlMs         int64                  `protobuf:"varint,9,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
-	Held          bool                   `protobuf:"varint,10,opt,name=held,proto3" json:"held,omitempty"`
-	Steps         []*StepAnswer          `protobuf:"bytes,11,rep,name=steps,proto3" json:"steps,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,12,opt,name=epoch,proto3" json:"epoch,omitempty"` // of the group when it was given
-	Deleted       uint64                 `protobuf:"varint,13,opt,name=deleted,proto3" json:"deleted,omitempty"`
-	More          bool                   `protobuf:"varint,14,opt,name=more,proto3" json:"more,omitempty"`
-	Reason        string                 `protobuf:"bytes,15,opt,name=reason,proto3" json:"reason,omitempty"` // of store.Reason; never stored, because releases up to 0.3.0 store none
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Number   uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Code     string                 `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"` // of store.Code; empty is ok
+	Revision uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	Replaced uint64                 `protobuf:"varint,4,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	Found    bool                   `protobuf:"varint,5,opt,name=found,proto3" json:"found,omitempty"`
+	Value    []byte                 `protobuf:"bytes,6,opt,name=value,proto3" json:"value,omitempty"`
+	Msg      string                 `protobuf:"bytes,7,opt,name=msg,proto3" json:"msg,omitempty"`
+	Lease    uint64                 `protobuf:"varint,8,opt,name=lease,proto3" json:"lease,omitempty"`
+	TtlMs    int64                  `protobuf:"varint,9,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
+	Held     bool                   `protobuf:"varint,10,opt,name=held,proto3" json:"held,omitempty"`
+	Steps    []*StepAnswer          `protobuf:"bytes,11,rep,name=steps,proto3" json:"steps,omitempty"`
+	Epoch    uint64                 `protobuf:"varint,12,opt,name=epoch,proto3" json:"epoch,omitempty"` // of the group when it was given
+	Deleted  uint64                 `protobuf:"varint,13,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	More     bool                   `protobuf:"varint,14,opt,name=more,proto3" json:"more,omitempty"`
+	Reason   string                 `protobuf:"bytes,15,opt,name=reason,proto3" json:"reason,omitempty"` // of store.Reason; never stored, because releases up to 0.3.0 store none
+	// If the entry's budget was spent and the command was not applied: the work that it needs. Never stored.
+	PostponedWork uint64 `protobuf:"varint,16,opt,name=postponed_work,json=postponedWork,proto3" json:"postponed_work,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2026,6 +2038,13 @@ func (x *Answer) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Answer) GetPostponedWork() uint64 {
+	if x != nil {
+		return x.PostponedWork
+	}
+	return 0
 }
 
 // The kept answers to neighbouring numbers of a session, which lie in one row.
@@ -5358,14 +5377,15 @@ var File_log_v1_log_proto protoreflect.FileDescriptor
 
 const file_log_v1_log_proto_rawDesc = "" +
 	"\n" +
-	"\x10log/v1/log.proto\x12\rdialkv.log.v1\"\xa5\x01\n" +
+	"\x10log/v1/log.proto\x12\rdialkv.log.v1\"\xbd\x01\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
 	"\bcommands\x18\x02 \x03(\v2\x16.dialkv.log.v1.CommandR\bcommands\x12\x1b\n" +
 	"\tleader_ms\x18\x03 \x01(\x03R\bleaderMs\x12\x1d\n" +
 	"\n" +
 	"elapsed_ms\x18\x04 \x01(\x03R\telapsedMs\x12\x12\n" +
-	"\x04term\x18\x05 \x01(\x04R\x04term\"\xd7\t\n" +
+	"\x04term\x18\x05 \x01(\x04R\x04term\x12\x16\n" +
+	"\x06budget\x18\x06 \x01(\x04R\x06budget\"\xd7\t\n" +
 	"\aCommand\x12)\n" +
 	"\x02op\x18\x01 \x01(\x0e2\x19.dialkv.log.v1.Command.OpR\x02op\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
@@ -5542,7 +5562,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06lowest\x18\x02 \x01(\x04R\x06lowest\x12\x17\n" +
 	"\alast_ms\x18\x03 \x01(\x03R\x06lastMs\x12\x14\n" +
-	"\x05owner\x18\x04 \x01(\tR\x05owner\"\xf8\x02\n" +
+	"\x05owner\x18\x04 \x01(\tR\x05owner\"\x9f\x03\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x1a\n" +
@@ -5559,7 +5579,8 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x05epoch\x18\f \x01(\x04R\x05epoch\x12\x18\n" +
 	"\adeleted\x18\r \x01(\x04R\adeleted\x12\x12\n" +
 	"\x04more\x18\x0e \x01(\bR\x04more\x12\x16\n" +
-	"\x06reason\x18\x0f \x01(\tR\x06reason\":\n" +
+	"\x06reason\x18\x0f \x01(\tR\x06reason\x12%\n" +
+	"\x0epostponed_work\x18\x10 \x01(\x04R\rpostponedWork\":\n" +
 	"\aAnswers\x12/\n" +
 	"\aanswers\x18\x01 \x03(\v2\x15.dialkv.log.v1.AnswerR\aanswers\"\xa9\x01\n" +
 	"\n" +

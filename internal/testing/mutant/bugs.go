@@ -111,4 +111,5 @@ var Bugs = []Bug{
 	{Name: "KeepStalledLeader", Breaks: "cp: a leader that cannot commit stays unless it hears from a majority without itself"},
 	{Name: "RememberSlowness", Breaks: "cp: nobody campaigns for 20 s after a slow request"},
 	{Name: "StayAtLaggingNode", Breaks: "client: calls stay at a node that responds, however badly it serves them"},
+	{Name: "ExpandWithoutBound", Breaks: "cp: a log entry loads a value for each comparison and get, however many it has"},
 }

@@ -332,3 +332,6 @@ const RememberSlowness = false
 
 // StayAtLaggingNode is a planted bug: client: calls stay at a node that responds, however badly it serves them.
 const StayAtLaggingNode = false
+
+// ExpandWithoutBound is a planted bug: cp: a log entry loads a value for each comparison and get, however many it has.
+const ExpandWithoutBound = false

@@ -334,3 +334,6 @@ var RememberSlowness = name == "RememberSlowness"
 
 // StayAtLaggingNode is a planted bug: client: calls stay at a node that responds, however badly it serves them.
 var StayAtLaggingNode = name == "StayAtLaggingNode"
+
+// ExpandWithoutBound is a planted bug: cp: a log entry loads a value for each comparison and get, however many it has.
+var ExpandWithoutBound = name == "ExpandWithoutBound"

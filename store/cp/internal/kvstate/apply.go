@@ -2,6 +2,7 @@ package kvstate
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,11 +32,23 @@ type tx struct {
 	attached map[attachment]bool
 	empty    []uint64  // TTL leases that lost a key; dropped if empty
 	changes  []Change  // in the order of their revisions
-	earlier  deletions // of earlier batches, as far as comparisons have needed them
+	deleted  deletions // of the history, as far as comparisons have needed them
 	trim     uint64    // the history below this revision is deleted
 	single   bool      // there is only one command
 	cleared  *rowRange // the records that it has deleted together, or nil
 	err      error     // the commands cannot be applied
+
+	// work is that of all commands, and entry describes the one that is being applied: see work.go.
+	work  uint64
+	entry entryState
+	// omitted is the bytes of the values that the answer to the current command lacks: see returns.
+	omitted int
+}
+
+// entryState describes the log entry that is being applied.
+type entryState struct {
+	budget, work uint64
+	unawaited    bool // see raftgroup.Entry
 }
 
 // written is what a transaction has written to a key. One allocation holds the record and the event.
@@ -78,7 +91,10 @@ func (t *tx) commit() error {
 	t.commitChanges(rows)
 	t.s.setRow(b, keyState, "", t.s.meta)
 	t.s.size.Save(b)
-	if err := b.Commit(false); err != nil {
+	t.s.disk.begin()
+	err := b.Commit(false)
+	t.s.disk.end()
+	if err != nil {
 		return err
 	}
 	for _, w := range writes {
@@ -90,7 +106,8 @@ func (t *tx) commit() error {
 }
 
 // apply applies the commands of an entry and returns their answers.
-func (t *tx) apply(batch *logpb.Batch) []*logpb.Answer {
+func (t *tx) apply(batch *logpb.Batch, unawaited bool) []*logpb.Answer {
+	t.entry = entryState{budget: batch.GetBudget(), unawaited: unawaited}
 	if ms := batch.GetLeaderMs(); ms > t.s.meta.LeaderMs && ms < maxLeaderMS {
 		t.s.meta.LeaderMs = ms
 	}
@@ -127,13 +144,17 @@ var effects = map[logpb.Command_Op]func(*tx, *logpb.Command) *logpb.Answer{
 	logpb.Command_OP_REMOVE_TTL:    (*tx).changeTTL,
 }
 
-// command applies a command, unless it is refused, and returns its answer. A numbered command is
+// command applies a command, unless it is refused or postponed, and returns its answer. A numbered command is
 // applied at most once: a repeated one gets the answer that its session has kept.
 func (t *tx) command(c *logpb.Command) *logpb.Answer {
+	if postponed := t.postpone(c); postponed != nil {
+		return postponed
+	}
 	effect := effects[c.Op]
 	if effect == nil {
 		return t.maintain(c)
 	}
+	t.omitted = 0
 	session, kept := t.sessionOf(c)
 	if kept != nil {
 		return kept
@@ -155,6 +176,9 @@ func (t *tx) command(c *logpb.Command) *logpb.Answer {
 	}
 	if session != nil {
 		t.keepAnswer(session, c.Number, answer)
+	}
+	if t.omitted > store.MaxTxnRead {
+		return withoutResults(c, answer, t.omitted)
 	}
 	return answer
 }
@@ -183,22 +207,6 @@ func (t *tx) maintain(c *logpb.Command) *logpb.Answer {
 	return &logpb.Answer{}
 }
 
-// checkCondition returns nil if the condition of a command holds, and otherwise the answer, which
-// has the current value.
-func (t *tx) checkCondition(c *logpb.Command) *logpb.Answer {
-	if c.Condition == logpb.Command_CONDITION_ALWAYS {
-		return nil
-	}
-	rec := t.record(c.Key)
-	if mutant.M8 {
-		rec = t.committed(c.Key)
-	}
-	if conditionHolds(c, rec) {
-		return nil
-	}
-	return conflictAnswer(c, rec, t.s.meta.Revision)
-}
-
 // nextRevision returns the revision for a command that will be applied.
 func (t *tx) nextRevision() uint64 {
 	t.s.meta.Revision++
@@ -206,11 +214,10 @@ func (t *tx) nextRevision() uint64 {
 }
 
 func (t *tx) put(c *logpb.Command) *logpb.Answer {
-	switch {
-	case c.Lease != 0 && t.s.leases[c.Lease] == nil:
-		return noLease(c.Lease)
-	case c.Lease != 0 && t.full(c.Lease, c.Key):
-		return fullLease(c.Lease)
+	if c.Lease != 0 && (t.s.leases[c.Lease] == nil || c.Lease != t.recordMeta(c.Key).lease) {
+		if refused := t.checkRoom(c.Lease, c.Key, 0); refused != nil {
+			return refused
+		}
 	}
 	return t.writeKey(c, t.shared.valueOf(c))
 }
@@ -223,7 +230,7 @@ func (t *tx) delete(c *logpb.Command) *logpb.Answer {
 }
 
 func (t *tx) increment(c *logpb.Command) *logpb.Answer {
-	total, refused := sum(t.record(c.Key), c.Delta)
+	total, refused := t.sum(c.Key, c.Delta)
 	if refused != nil {
 		return refused
 	}
@@ -263,87 +270,66 @@ func (t *tx) remove(key string, revision uint64, expired bool) replacement {
 	return replacement{true, was.modified}
 }
 
-// sum adds delta to the decimal integer of a record, which may be nil. If that fails, it returns the answer.
-func sum(rec *logpb.Record, delta int64) ([]byte, *logpb.Answer) {
-	total, err := decimal.Sum(rec.GetValue(), rec != nil, delta)
-	if e := store.AsError(err); e != nil {
-		return nil, &logpb.Answer{
-			Code: string(e.Code), Reason: string(e.Reason), Revision: rec.GetModifyRevision(), Msg: e.Msg,
-		}
+// sum adds delta to the decimal integer of a key. If that fails, it returns the answer.
+func (t *tx) sum(key string, delta int64) ([]byte, *logpb.Answer) {
+	m := t.recordMeta(key)
+	if m.size > decimal.MaxLength {
+		return nil, sumRefusal(decimal.NotInteger(m.size), m.modified)
 	}
-	return total, nil
+	total, err := decimal.Sum(t.value(key), m.exists(), delta)
+	return total, sumRefusal(err, m.modified)
 }
 
-func conditionHolds(c *logpb.Command, rec *logpb.Record) bool {
-	switch c.Condition {
-	case logpb.Command_CONDITION_VALUE:
-		return rec != nil && bytes.Equal(rec.Value, c.ExpectValue)
-	case logpb.Command_CONDITION_REVISION:
-		return rec != nil && rec.ModifyRevision == c.ExpectRevision
-	case logpb.Command_CONDITION_ABSENT:
-		return rec == nil
-	}
-	return true
-}
-
-func conflictAnswer(c *logpb.Command, rec *logpb.Record, revision uint64) *logpb.Answer {
-	answer := &logpb.Answer{Code: string(store.Conflict), Revision: revision}
-	if rec == nil {
-		answer.Msg = "the key is not there"
-		return answer
-	}
-	answer.Found, answer.Value, answer.Revision = true, bytes.Clone(rec.Value), rec.ModifyRevision
-	answer.Msg = fmt.Sprintf("the key is at revision %d", rec.ModifyRevision)
-	if c.Condition == logpb.Command_CONDITION_VALUE {
-		answer.Msg = fmt.Sprintf("the key holds another value, at revision %d", rec.ModifyRevision)
-	}
-	return answer
-}
-
-// record returns the record of the key with the changes of earlier commands, or nil.
-func (t *tx) record(key string) *logpb.Record {
-	if w, ok := t.records[key]; ok {
-		if w.event.Deleted {
-			return nil
-		}
-		return &w.record
-	}
-	// The engine reads all older versions of a deleted key, of which a lock has many.
-	m, known, err := t.s.indexedMeta(key)
-	if err != nil {
-		t.err = err
-	}
-	if known && !m.exists() {
+// sumRefusal returns the answer for an error of package decimal, or nil. revision is that of the value.
+func sumRefusal(err error, revision uint64) *logpb.Answer {
+	e := store.AsError(err)
+	if e == nil {
 		return nil
 	}
-	return t.committed(key)
+	return &logpb.Answer{Code: string(e.Code), Reason: string(e.Reason), Revision: revision, Msg: e.Msg}
 }
 
-// recordMeta returns the metadata of the record that the method record would return.
+// recordMeta returns the metadata of a key's record, with the changes of earlier commands.
 func (t *tx) recordMeta(key string) recordMeta {
 	if w, ok := t.records[key]; ok {
 		return w.meta()
 	}
+	return t.committedMeta(key)
+}
+
+// committedMeta returns the metadata of a key's record before this transaction.
+func (t *tx) committedMeta(key string) recordMeta {
 	m, err := t.s.committedMeta(key)
-	if err != nil {
-		t.err = err
-	}
+	t.err = cmp.Or(t.err, err)
 	return m
 }
 
-// committed returns the record of the key before this transaction, or nil.
-func (t *tx) committed(key string) (rec *logpb.Record) {
-	b, ok, err := t.s.space.Get(t.s.key(keyRecord, []byte(key)))
-	if err == nil && ok {
-		b, err = t.s.space.Expand(b)
+// value returns a copy of a key's value, with the changes of earlier commands. It is nil if the key does not exist.
+func (t *tx) value(key string) []byte {
+	if w, ok := t.records[key]; ok {
+		return bytes.Clone(w.record.Value)
 	}
-	if err == nil && ok {
-		rec, err = decodeRecord(b)
+	return t.committedValue(key)
+}
+
+// committedValue is value for the state before this transaction.
+func (t *tx) committedValue(key string) []byte {
+	if t.committedMeta(key).size == 0 {
+		return nil // the engine would read all older versions of a deleted key, of which a lock has many
+	}
+	row, _, err := t.s.recordRow(key)
+	if err == nil {
+		row, err = t.s.expand(row)
 	}
 	if err != nil {
 		t.err = err
+		return nil
 	}
-	return rec
+	var rec logpb.Record
+	if err := logcodec.PeekRecord(row, &rec); err != nil {
+		t.err = corruptRecord(err)
+	}
+	return rec.Value
 }
 
 // recordMeta describes the value that a write to a key replaces. The zero value means that the key
@@ -366,19 +352,22 @@ func metaOf(rec *logpb.Record, value engine.ValueID) recordMeta {
 
 // decodeMeta describes the record in a row. It does not read a linked value.
 func decodeMeta(row []byte) (recordMeta, error) {
-	row, links, err := engine.Hollow(row)
+	row, links, err := engine.Split(row)
 	if err != nil {
 		return recordMeta{}, err
+	}
+	if len(links) > 0 {
+		row = row[links[0].At:] // the value is the first field
 	}
 	var rec logpb.Record
 	if err := logcodec.PeekRecord(row, &rec); err != nil {
 		return recordMeta{}, corruptRecord(err)
 	}
-	var value engine.ValueID
+	m := metaOf(&rec, engine.ValueID{})
 	if len(links) > 0 {
-		value = links[0].Value
+		m.size, m.value = links[0].Size, links[0].Value
 	}
-	return metaOf(&rec, value), nil
+	return m, nil
 }
 
 func (m recordMeta) linked() bool { return m.value != engine.ValueID{} }

@@ -111,10 +111,13 @@ func (m *Machine) searchLatest(ctx context.Context, a absences) (next uint64, er
 	return v.Revision + 1, nil
 }
 
-// deletions caches the end of the stored history, so that the commands of a batch do not each read it.
+// deletions indexes the end of the history, so that the commands of a batch do not each read it.
 type deletions struct {
-	from    uint64   // the first revision that was read; 0 if none was
-	changes []Change // only with the events that delete, in no order
+	from    uint64 // the first stored revision that was added; 0 if none was
+	pending int    // how many changes of the transaction were added
+
+	keys     map[string]uint64 // the last revision that has deleted each
+	prefixes []Change          // that have an event for a prefix
 }
 
 // noneDeleted reports whether the history shows that none of the keys was deleted since its revision.
@@ -126,28 +129,49 @@ func (t *tx) noneDeleted(a absences) bool {
 	if !kept {
 		return false
 	}
-	if t.earlier.from == 0 || from < t.earlier.from {
-		v := t.s.view()
-		defer v.Close()
-		t.err = cmp.Or(t.err, t.earlier.extend(v, from))
+	d := &t.deleted
+	if d.from == 0 || from < d.from {
+		t.err = cmp.Or(t.err, d.addStored(t.s, from))
 	}
-	return !slices.ContainsFunc(t.earlier.changes, a.brokenBy) && !slices.ContainsFunc(t.changes, a.brokenBy)
+	for _, c := range t.changes[d.pending:] {
+		d.add(c)
+	}
+	d.pending = len(t.changes)
+	for key, from := range a {
+		if d.keys[key] >= from {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(d.prefixes, a.brokenBy)
 }
 
-// extend makes the cache begin at an earlier revision.
-func (d *deletions) extend(v *View, from uint64) error {
-	for c, err := range v.ChangesFrom(from) {
+// addStored adds the stored changes from a revision on, unless they were added before.
+func (d *deletions) addStored(s *state, from uint64) error {
+	v := s.view()
+	defer v.Close()
+	for c, err := range onDisk(&s.disk, v.ChangesFrom(from)) {
 		if err != nil {
 			return err
 		}
 		if d.from != 0 && c.Revision >= d.from {
 			break
 		}
-		c.Events = slices.DeleteFunc(c.Events, func(e *logpb.ChangeEvent) bool { return !e.Deleted })
-		if len(c.Events) > 0 {
-			d.changes = append(d.changes, c)
-		}
+		d.add(c)
 	}
 	d.from = from
 	return nil
+}
+
+func (d *deletions) add(c Change) {
+	if d.keys == nil {
+		d.keys = make(map[string]uint64)
+	}
+	for _, e := range c.Events {
+		switch {
+		case e.Prefix:
+			d.prefixes = append(d.prefixes, c)
+		case e.Deleted:
+			d.keys[e.Key] = max(d.keys[e.Key], c.Revision)
+		}
+	}
 }

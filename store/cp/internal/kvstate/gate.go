@@ -1,8 +1,6 @@
 package kvstate
 
 import (
-	"slices"
-
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 )
@@ -18,11 +16,10 @@ func (t *tx) setGate(c *logpb.Command) *logpb.Answer {
 // checkGate returns the answer to a command that the gate rejects, or nil. Sessions must not keep that answer,
 // because a node repeats the command after a pause.
 func (s *state) checkGate(c *logpb.Command) *logpb.Answer {
-	writes := func(s *logpb.Step) bool { return s.Op != logpb.Command_OP_GET }
 	switch gate := s.meta.Gate; {
 	case gate == logpb.Gate_GATE_OPEN,
 		gate == logpb.Gate_GATE_READ_ONLY && (c.Op == logpb.Command_OP_KEEP_ALIVE || c.Op == logpb.Command_OP_EXPIRE),
-		c.Op == logpb.Command_OP_TRANSACT && !slices.ContainsFunc(c.Txn.GetThen(), writes) && !slices.ContainsFunc(c.Txn.GetElse(), writes):
+		onlyReads(c):
 		return nil
 	}
 	e := keycopy.Rejection(s.meta.Gate)

@@ -212,10 +212,8 @@ func (s *state) loadIndex() (err error) {
 	if x.misses = 0; keys == 0 || x.loaded {
 		return nil
 	}
-	view := s.space.View()
-	defer view.Close()
 	skip := len(s.key(keyRecord, nil))
-	for key, row := range view.Scan(s.key(keyRecord, []byte(x.next)), s.key(keyRecord+1, nil), &err) {
+	for key, row := range s.scan(s.key(keyRecord, []byte(x.next)), s.key(keyRecord+1, nil), &err) {
 		if keys <= 0 || size <= 0 {
 			x.next, x.loaded = string(key[skip:]), x.isFull()
 			return nil
@@ -268,7 +266,7 @@ func (s *state) committedMeta(key string) (recordMeta, error) {
 
 // storedMeta reads the metadata of a key's record from the engine.
 func (s *state) storedMeta(key string) (recordMeta, error) {
-	row, found, err := s.space.Get(s.key(keyRecord, []byte(key)))
+	row, found, err := s.recordRow(key)
 	if err != nil || !found {
 		return recordMeta{}, err
 	}

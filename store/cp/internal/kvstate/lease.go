@@ -13,6 +13,9 @@ import (
 const (
 	maxLeases    = 1 << 20 // in one group, including those of keys with a TTL
 	maxLeaseKeys = 4096    // attached to one lease, since they are deleted together
+	// leaseKeyBytes, divided by n, limits the length of the nth key of a lease. All its keys then have less than 4 MiB,
+	// whichever have left it, and no row has to count them.
+	leaseKeyBytes = 1 << 20
 
 	// maxExtendableMS is the longest TTL that a leader renews in memory. A longer one can wait for the log.
 	maxExtendableMS = 5 * 60 * 1000
@@ -61,9 +64,24 @@ func (t *tx) tooManyLeases(n int) *logpb.Answer {
 	return &logpb.Answer{Code: string(store.QuotaExceeded), Msg: fmt.Sprintf("the group has %d leases and keys with a TTL, the limit is %d", len(t.s.leases), maxLeases)}
 }
 
-// full reports whether the lease has too many keys to attach this one.
-func (t *tx) full(id uint64, key string) bool {
-	return t.s.leases[id].Keys >= maxLeaseKeys && t.record(key).GetLease() != id
+// checkRoom returns the answer to a command that attaches a key to a lease, or nil if the lease exists and has room.
+// Earlier steps of the command have changed the number of its keys by added.
+func (t *tx) checkRoom(id uint64, key string, added int) *logpb.Answer {
+	l := t.s.leases[id]
+	if l == nil {
+		return noLease(id)
+	}
+	n := int(l.Keys) + added + 1
+	switch {
+	case n > maxLeaseKeys:
+		return fullLease(id)
+	case t.entry.budget > 0 && n*len(key) > leaseKeyBytes:
+		return &logpb.Answer{
+			Code: string(store.TooLarge),
+			Msg:  fmt.Sprintf("lease %d has %d keys, so a further key may have %d bytes; this one has %d", id, n-1, leaseKeyBytes/n, len(key)),
+		}
+	}
+	return nil
 }
 
 func (t *tx) grant(c *logpb.Command) *logpb.Answer {
@@ -147,7 +165,7 @@ func (t *tx) expire(c *logpb.Command) *logpb.Answer {
 
 // end deletes a lease and its keys.
 func (t *tx) end(l *logpb.Lease, revision uint64, expired bool) {
-	for _, key := range t.keysOf(l.Id) {
+	for _, key := range t.keysOf(l) {
 		t.remove(key, revision, expired)
 	}
 	t.drop(l.Id)
@@ -171,31 +189,25 @@ func (t *tx) drop(id uint64) {
 }
 
 // keysOf lists the keys attached to a lease, in order.
-func (t *tx) keysOf(id uint64) []string {
-	view := t.s.space.View()
-	defer view.Close()
-	var keys []string
-	prefix := t.s.key(keyAttached, numberKey(id))
-	for key := range view.Scan(prefix, t.s.key(keyAttached, numberKey(id+1)), &t.err) {
-		if name := string(key[len(prefix):]); t.stillAttached(attachment{id, name}) {
+func (t *tx) keysOf(l *logpb.Lease) []string {
+	keys := make([]string, 0, l.Keys)
+	prefix := t.s.key(keyAttached, numberKey(l.Id))
+	for key := range t.s.scan(prefix, t.s.key(keyAttached, numberKey(l.Id+1)), &t.err) {
+		name := string(key[len(prefix):])
+		if _, changed := t.attached[attachment{l.Id, name}]; !changed {
 			keys = append(keys, name)
 		}
 	}
 	for a, on := range t.attached {
-		if uint64(len(keys)) == t.s.leases[id].Keys {
+		if uint64(len(keys)) == l.Keys {
 			break
 		}
-		if a.lease == id && on && !slices.Contains(keys, a.key) {
+		if a.lease == l.Id && on {
 			keys = append(keys, a.key)
 		}
 	}
 	slices.Sort(keys)
 	return keys
-}
-
-func (t *tx) stillAttached(a attachment) bool {
-	on, changed := t.attached[a]
-	return on || !changed
 }
 
 func (t *tx) attach(lease uint64, key string) {

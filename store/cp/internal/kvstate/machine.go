@@ -91,29 +91,37 @@ func (m *Machine) Close() {
 }
 
 // Apply applies entries and publishes the new state. They share one engine batch, unless one of them
-// NeedsOwnEntry. The result of a proposed entry is a []*logpb.Answer. Entries that are in the state
-// already are skipped.
+// NeedsOwnEntry or their work exceeds EntryBudget. The result of a proposed entry is a []*logpb.Answer,
+// unless it is Unawaited. Entries that are in the state already are skipped.
 func (m *Machine) Apply(entries []raftgroup.Entry) (results []any, err error) {
-	err = m.change(func() (err error) {
-		results, err = m.apply(entries)
-		return err
+	results = make([]any, len(entries))
+	err = m.change(func() error {
+		for done := 0; done < len(entries); {
+			n, err := m.apply(entries[done:], results[done:])
+			if err != nil {
+				return err
+			}
+			done += n
+		}
+		return nil
 	})
 	return results, err
 }
 
-func (m *Machine) apply(entries []raftgroup.Entry) ([]any, error) {
+// apply applies the first n entries, sets their results, and publishes the state. n is at least 1.
+func (m *Machine) apply(entries []raftgroup.Entry, results []any) (n int, err error) {
 	s := m.state
-	answers := make([]any, len(entries))
 	tx, since, term := s.begin(), s.meta.Revision, s.meta.AppliedTerm
 	var changes []Change
 	imported := false
-	for i, entry := range entries {
+	for ; n < len(entries) && !tx.isFull(); n++ {
+		entry := entries[n]
 		if entry.Index <= s.meta.AppliedIndex {
 			continue
 		}
 		batch, err := decode(entry)
 		if err != nil {
-			return nil, err
+			return 0, err
 		}
 		if entry.Proposed && s.meta.LeaseTerm != 0 && s.meta.LeaseTerm != entry.Term {
 			tx.restartLeases(entry.Term)
@@ -122,33 +130,38 @@ func (m *Machine) apply(entries []raftgroup.Entry) ([]any, error) {
 			// The command works on the rows themselves, so the earlier entries are committed first.
 			changes = append(changes, tx.changes...)
 			if err := m.commit(tx); err != nil {
-				return nil, err
+				return 0, err
 			}
 			epoch := s.meta.Epoch
 			imported = imported || c[0].Op == logpb.Command_OP_IMPORT
 			answer, own, err := m.applyAlone(entry, batch)
 			if err != nil {
-				return nil, err
+				return 0, err
 			}
 			if changes = append(changes, own...); s.meta.Epoch != epoch {
 				m.expiry.reset(s)
 				wake.Notify(m.sweep)
 				since, changes = s.meta.Revision, nil
 			}
-			answers[i], tx = []*logpb.Answer{answer}, s.begin()
+			results[n], tx = []*logpb.Answer{answer}, s.begin()
 			continue
 		}
 		s.advance(entry)
 		s.advanceLeaseClock(batch, entry)
 		if err := tx.findValues(entry, batch); err != nil {
-			return nil, err
+			return 0, err
 		}
-		if answers[i] = tx.apply(batch); tx.err != nil {
-			return nil, tx.err
+		answers := tx.apply(batch, entry.Unawaited)
+		if tx.err != nil {
+			return 0, tx.err
+		}
+		tx.work += uint64(len(entry.Data))
+		if !entry.Unawaited {
+			results[n] = answers
 		}
 	}
 	if err := m.commit(tx); err != nil {
-		return nil, err
+		return 0, err
 	}
 	if s.meta.AppliedTerm != term {
 		m.expiry.shorten(s)
@@ -158,7 +171,7 @@ func (m *Machine) apply(entries []raftgroup.Entry) ([]any, error) {
 		v.Since, v.Recent, v.imported = since, append(changes, tx.changes...), imported
 		m.publish(v)
 	}
-	return answers, nil
+	return n, nil
 }
 
 // applyAlone applies and commits an entry whose only command NeedsOwnEntry.
@@ -166,13 +179,15 @@ func (m *Machine) applyAlone(entry raftgroup.Entry, batch *logpb.Batch) (*logpb.
 	s := m.state
 	s.advance(entry)
 	if piece := batch.Commands[0].Restore; piece != nil {
+		s.disk.begin()
+		defer s.disk.end()
 		answer, err := s.stage(piece)
 		return answer, nil, err
 	}
 	s.advanceLeaseClock(batch, entry)
 	tx := s.begin()
 	tx.single = true
-	answers := tx.apply(batch)
+	answers := tx.apply(batch, entry.Unawaited)
 	if tx.err != nil {
 		return nil, nil, tx.err
 	}

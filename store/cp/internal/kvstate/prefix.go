@@ -17,8 +17,8 @@ import (
 // These constants decide which keys a log entry deletes and which events it has, so they must be equal in
 // all releases. Only the budget may change, because it is in the entry.
 const (
-	// PrefixBudget is the budget that a leader proposes: 1<<20 small keys, or 512 MiB of large ones.
-	PrefixBudget = 1 << 20 * minKeyCost
+	// PrefixBudget is the budget that a leader proposes: 65,536 small keys, or 32 MiB of large ones.
+	PrefixBudget = 1 << 16 * minKeyCost
 
 	minKeyCost = 512 // a key costs its bytes and those of its value, but at least this
 	// A key with a lease, or with a value of heavyValue bytes or more, has further rows to change. It costs
@@ -48,7 +48,11 @@ func (t *tx) deletePrefix(c *logpb.Command) *logpb.Answer {
 		t.err = errors.New("cp: a log entry has other commands beside the delete of a prefix")
 		return &logpb.Answer{}
 	}
-	if !t.allHold(c.Txn.GetIf()) {
+	held, refused := t.allHold(c.Txn.GetIf())
+	if refused != nil {
+		return refused
+	}
+	if !held {
 		return &logpb.Answer{Code: string(store.Conflict), Revision: t.s.meta.Revision, Msg: "a comparison does not hold"}
 	}
 	keys := scan.RangeOf(store.Query{Prefix: c.Key}) // it has an end, because the prefix is UTF-8 and not empty
@@ -98,10 +102,8 @@ func (t *tx) removeRange(r *rowRange, budget uint64) (n uint64) {
 // next record. A key is valid until the next step.
 func (t *tx) within(r *rowRange, budget uint64) iter.Seq2[[]byte, recordMeta] {
 	return func(yield func([]byte, recordMeta) bool) {
-		view := t.s.space.View()
-		defer view.Close()
 		skip, spent := len(t.s.key(keyRecord, nil)), uint64(0)
-		for key, row := range view.Scan(r.lo, r.hi, &t.err) {
+		for key, row := range t.s.scan(r.lo, r.hi, &t.err) {
 			if spent >= budget {
 				r.hi = bytes.Clone(key)
 				return
@@ -112,7 +114,6 @@ func (t *tx) within(r *rowRange, budget uint64) iter.Seq2[[]byte, recordMeta] {
 				return
 			}
 			spent += costOf(key[skip:], m)
-			t.s.space.Engine().NoteProgress() // on a slow disk the watchdog would end every replica at this entry
 			if !yield(key[skip:], m) {
 				return
 			}

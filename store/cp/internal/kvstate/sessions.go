@@ -175,11 +175,12 @@ func (t *tx) sessionOf(c *logpb.Command) (*session, *logpb.Answer) {
 // keepAnswer stores the answer to a numbered command for repeated requests.
 func (t *tx) keepAnswer(s *session, number uint64, answer *logpb.Answer) {
 	answer.Number, answer.Epoch = number, t.s.meta.Epoch
+	omitted := t.omitted
 	// Earlier releases keep all answers of up to store.MaxSteps steps, and replicas must not differ.
 	if n := len(answer.Steps); n > store.MaxSteps && s.keptSteps()+n > maxKeptSteps {
-		answer = withoutSteps(answer, fmt.Sprintf("the results of its %d steps", n))
+		answer, omitted = withoutSteps(answer, fmt.Sprintf("the results of its %d steps", n)), 0
 	}
-	s.answers[number] = withoutLargeValues(answer)
+	s.answers[number] = withoutLargeValues(answer, omitted)
 	t.answers[rowOf(s.Id, number)] = true
 }
 
@@ -214,9 +215,9 @@ func (t *tx) repeatedAnswer(c *logpb.Command, kept *logpb.Answer) *logpb.Answer 
 
 // withoutLargeValues returns the answer for repeated requests. For a failed condition see
 // repeatedAnswer. The answer to a transaction is useless without its values, so a repetition gets an
-// error that says that the transaction was applied.
-func withoutLargeValues(answer *logpb.Answer) *logpb.Answer {
-	size := len(answer.Value)
+// error that says that the transaction was applied. omitted is the size of the values that answer lacks.
+func withoutLargeValues(answer *logpb.Answer, omitted int) *logpb.Answer {
+	size := omitted + len(answer.Value)
 	for _, s := range answer.Steps {
 		size += len(s.Value)
 	}

@@ -53,6 +53,7 @@ type state struct {
 	index    keyIndex
 	size     *engine.Tally // of the records
 	counts   counts        // views use it, too
+	disk     diskCalls
 }
 
 // loadState reads the current generation, and deletes the others, which an interrupted restore may

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/decimal"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -14,15 +15,22 @@ import (
 // transact checks the comparisons of a transaction and then executes one of its two lists of steps,
 // all at one revision. Before the first step, it checks whether any of them must be refused.
 func (t *tx) transact(c *logpb.Command) *logpb.Answer {
-	held := t.allHold(c.Txn.GetIf())
+	held, refused := t.allHold(c.Txn.GetIf())
+	if refused != nil {
+		return refused
+	}
 	steps := c.Txn.GetElse()
 	if held {
 		steps = c.Txn.GetThen()
 	}
+	read := 0
 	if mayBeRefused(steps) {
-		if refused := t.refuses(steps); refused != nil {
+		if read, refused = t.simulate(steps); refused != nil {
 			return refused
 		}
+	}
+	if !t.returns(read) {
+		t.omitted = read
 	}
 	w := t.newWriter(c, countTTLs(steps))
 	answer := &logpb.Answer{Revision: w.revision, Held: held, Steps: make([]*logpb.StepAnswer, len(steps))}
@@ -44,55 +52,7 @@ func countTTLs(steps []*logpb.Step) (n int) {
 	return n
 }
 
-// allHold reports whether all comparisons hold.
-func (t *tx) allHold(list []*logpb.Compare) bool {
-	for _, x := range list {
-		if !t.compare(x) {
-			return false
-		}
-	}
-	return t.noneDeleted(absencesOf(list))
-}
-
-// compare reports whether a comparison holds. If the key does not exist, all its numbers are 0, and
-// no comparison of its value holds.
-func (t *tx) compare(x *logpb.Compare) bool {
-	m := t.recordMeta(x.Key)
-	var order int
-	switch x.Target {
-	case logpb.Compare_TARGET_VALUE:
-		if !m.exists() {
-			return false
-		}
-		order = bytes.Compare(t.record(x.Key).GetValue(), x.Value)
-	case logpb.Compare_TARGET_VERSION:
-		order = cmp.Compare(m.version, x.Number)
-	case logpb.Compare_TARGET_CREATED:
-		order = cmp.Compare(m.created, x.Number)
-	case logpb.Compare_TARGET_CHANGED:
-		order = cmp.Compare(m.modified, x.Number)
-	case logpb.Compare_TARGET_LEASE:
-		order = cmp.Compare(m.lease, x.Number)
-	case logpb.Compare_TARGET_DELETED:
-		return !m.exists() // allHold searches the history once for all keys
-	default:
-		t.err = fmt.Errorf("cp: the log compares %v, which this release does not know", x.Target)
-	}
-	switch x.Relation {
-	case logpb.Compare_RELATION_EQUAL:
-		return order == 0
-	case logpb.Compare_RELATION_NOT_EQUAL:
-		return order != 0
-	case logpb.Compare_RELATION_LESS:
-		return order < 0
-	case logpb.Compare_RELATION_GREATER:
-		return order > 0
-	}
-	t.err = fmt.Errorf("cp: the log compares by %v, which this release does not know", x.Relation)
-	return false
-}
-
-// mayBeRefused reports whether the steps need the check of refuses, which takes about as long as they do. Puts and
+// mayBeRefused reports whether the steps need the check of simulate, which takes about as long as they do. Puts and
 // deletes without a lease or a TTL can be done in any state, if they are not too large.
 func mayBeRefused(steps []*logpb.Step) bool {
 	size := 0
@@ -105,24 +65,26 @@ func mayBeRefused(steps []*logpb.Step) bool {
 	return size > store.MaxRequest
 }
 
-// refuses simulates the steps. It returns the answer if one of them cannot be done, and otherwise
-// nil.
-func (t *tx) refuses(steps []*logpb.Step) *logpb.Answer {
+// simulate returns how many bytes the gets among the steps return, or the answer if a step cannot be done.
+func (t *tx) simulate(steps []*logpb.Step) (read int, refused *logpb.Answer) {
 	p := &simulation{t: t, keys: make(map[string]simulatedKey), attached: make(map[uint64]int)}
+	maxRead := store.MaxTxnRead
+	if t.entry.budget == 0 {
+		maxRead = maxUnbudgetedRead
+	}
 	for i, s := range steps {
 		refused := p.step(s)
-		refused = cmp.Or(refused, tooLarge("write", p.written, store.MaxRequest))
+		refused = cmp.Or(refused, tooLarge("read", p.read, maxRead), tooLarge("write", p.written, store.MaxRequest))
 		if refused != nil {
 			refused.Msg = fmt.Sprintf("step %d, key %q: %s", i+1, s.Key, refused.Msg)
-			return refused
+			return 0, refused
 		}
 	}
-	return nil
+	return p.read, nil
 }
 
-// maxTxnRead limits the bytes that the gets of a transaction copy. Earlier releases have no such limit, and
-// none of their transactions exceeds it.
-const maxTxnRead = store.MaxSteps * store.MaxValue
+// maxUnbudgetedRead replaces store.MaxTxnRead in entries without a budget, which replicas of 0.9.0 may have applied.
+const maxUnbudgetedRead = store.MaxSteps * store.MaxValue
 
 // simulation is the simulated state after some of a transaction's steps.
 type simulation struct {
@@ -139,7 +101,9 @@ type simulation struct {
 // its lease, unless a step has made that.
 type simulatedKey struct {
 	recordMeta
-	record *logpb.Record // with the value that a step has written; nil if none has
+	// value is that of the key if a step has set it. Otherwise the state has it.
+	value []byte
+	isSet bool
 }
 
 func (p *simulation) step(s *logpb.Step) (refused *logpb.Answer) {
@@ -150,31 +114,37 @@ func (p *simulation) step(s *logpb.Step) (refused *logpb.Answer) {
 	switch s.Op {
 	case logpb.Command_OP_GET:
 		p.read += k.size
-		return tooLarge("read", p.read, maxTxnRead)
+		return nil
 	case logpb.Command_OP_DELETE:
 		p.attached[k.lease]--
-		p.keys[s.Key] = simulatedKey{}
+		p.keys[s.Key] = simulatedKey{isSet: true}
 		p.written += len(s.Key)
 		return nil
 	case logpb.Command_OP_INCREMENT:
-		if k.record == nil && k.exists() {
-			k.record = p.t.record(s.Key)
-		}
-		value, refused := sum(k.record, s.Delta)
+		total, refused := p.sum(s, &k)
 		if refused != nil {
 			return refused
 		}
-		k.record, k.size = &logpb.Record{Value: value}, len(value)
+		k.value, k.size, k.isSet = total, len(total), true
 		p.written += len(s.Key) // not the sum, so that no transaction of an earlier release is refused
 		return p.write(s, k)
 	case logpb.Command_OP_PUT:
-		k.record, k.size = &logpb.Record{Value: s.Value}, len(s.Value)
+		k.value, k.size, k.isSet = s.Value, len(s.Value), true
 	}
 	if doesNothing(s, &k.recordMeta) && !changed { // after a change the key may have a lease that the simulation lacks
 		return nil
 	}
 	p.written += len(s.Key) + k.size
 	return p.write(s, k)
+}
+
+// sum returns the result of an increment, or the answer if it fails.
+func (p *simulation) sum(s *logpb.Step, k *simulatedKey) ([]byte, *logpb.Answer) {
+	if !k.isSet {
+		return p.t.sum(s.Key, s.Delta)
+	}
+	total, err := decimal.Sum(k.value, k.exists(), s.Delta)
+	return total, sumRefusal(err, 0)
 }
 
 // write simulates what a step does to the lease of a key, and notes the key. k has the new value.
@@ -184,7 +154,7 @@ func (p *simulation) write(s *logpb.Step, k simulatedKey) (refused *logpb.Answer
 		p.leases++
 		refused = p.t.tooManyLeases(p.leases)
 	}
-	refused = cmp.Or(refused, p.attach(k.lease, lease))
+	refused = cmp.Or(refused, p.attach(s.Key, k.lease, lease))
 	k.lease = lease
 	if !changesOnlyTTL(s) {
 		k.version++
@@ -203,13 +173,11 @@ func tooLarge(verb string, size, limit int) *logpb.Answer {
 
 // attach simulates that a key moves from one lease to another, where 0 stands for none. It returns
 // the answer if this is not possible.
-func (p *simulation) attach(from, to uint64) *logpb.Answer {
-	switch {
-	case to == 0 || to == from:
-	case p.t.s.leases[to] == nil:
-		return noLease(to)
-	case int(p.t.s.leases[to].Keys)+p.attached[to] >= maxLeaseKeys:
-		return fullLease(to)
+func (p *simulation) attach(key string, from, to uint64) *logpb.Answer {
+	if to != 0 && to != from {
+		if refused := p.t.checkRoom(to, key, p.attached[to]); refused != nil {
+			return refused
+		}
 	}
 	p.attached[from]--
 	p.attached[to]++
@@ -226,7 +194,7 @@ func (w *writer) step(s *logpb.Step, answer *logpb.StepAnswer) {
 	case logpb.Command_OP_PUT:
 		v := w.shared.valueOf(s)
 		if mutant.AppendTwice {
-			if old := w.record(s.Key).GetValue(); len(old) > 0 && bytes.HasPrefix(v.bytes, old) {
+			if old := w.value(s.Key); len(old) > 0 && bytes.HasPrefix(v.bytes, old) {
 				v = value{bytes: slices.Concat(v.bytes, v.bytes[len(old):])}
 			}
 		}
@@ -236,7 +204,7 @@ func (w *writer) step(s *logpb.Step, answer *logpb.StepAnswer) {
 	case logpb.Command_OP_DELETE:
 		old = w.remove(s.Key, w.revision, false)
 	case logpb.Command_OP_INCREMENT:
-		answer.Value, _ = sum(w.record(s.Key), s.Delta) // refuses has checked this step
+		answer.Value, _ = w.sum(s.Key, s.Delta) // simulate has checked this step
 		old = w.write(s, w.recordMeta(s.Key), value{bytes: answer.Value})
 	default:
 		w.err = fmt.Errorf("cp: the log holds step %v, which this release does not know", s.Op)
@@ -246,9 +214,12 @@ func (w *writer) step(s *logpb.Step, answer *logpb.StepAnswer) {
 }
 
 func (t *tx) get(key string, answer *logpb.StepAnswer) {
-	rec := t.record(key)
-	*answer = logpb.StepAnswer{Found: rec != nil, Value: bytes.Clone(rec.GetValue()), Revision: rec.GetModifyRevision()}
-	if l := t.s.leases[rec.GetLease()]; l != nil {
+	m := t.recordMeta(key)
+	answer.Found, answer.Revision = m.exists(), m.modified
+	if t.omitted == 0 {
+		answer.Value = t.value(key)
+	}
+	if l := t.s.leases[m.lease]; l != nil {
 		answer.Lease, answer.RemainingMs = l.Id, max(1, t.s.timeLeft(l).Milliseconds())
 	}
 }

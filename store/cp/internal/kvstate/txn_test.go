@@ -28,7 +28,8 @@ func TestOnlyStepsThatCannotBeRefusedSkipTheSimulation(t *testing.T) {
 		"removal of TTL": {&logpb.Step{Op: logpb.Command_OP_REMOVE_TTL, Key: "k"}, true, false},
 	} {
 		steps := []*logpb.Step{{Op: remove, Key: "a"}, c.step}
-		simulated, refused := mayBeRefused(steps), tx.refuses(steps) != nil
+		_, refusal := tx.simulate(steps)
+		simulated, refused := mayBeRefused(steps), refusal != nil
 		if simulated != c.simulated || refused != c.refused {
 			t.Errorf("%s: simulated %t and refused %t, want %t and %t", name, simulated, refused, c.simulated, c.refused)
 		}

@@ -81,7 +81,10 @@ func (t *tx) findValues(entry raftgroup.Entry, batch *logpb.Batch) error {
 	if len(writes) == 0 {
 		return nil
 	}
-	if stored, err := t.s.values.Has(engine.ValueID{Index: entry.Index}); err != nil || !stored {
+	t.s.disk.begin()
+	stored, err := t.s.values.Has(engine.ValueID{Index: entry.Index})
+	t.s.disk.end()
+	if err != nil || !stored {
 		return err
 	}
 	if t.shared.inLog == nil {
@@ -212,6 +215,8 @@ func (m *Machine) tidy() error {
 		close(old.Next)
 		old.Close()
 	}
+	m.state.disk.begin() // an entry that is to be applied waits for this step
+	defer m.state.disk.end()
 	done, err := m.state.releaseReplaced()
 	if done && err == nil {
 		done, err = m.state.values.Sweep(m.cut.Load())

@@ -71,7 +71,7 @@ func (w *writer) write(s *logpb.Step, was recordMeta, v value) replacement {
 		return replacement{found: was.exists()}
 	case changesOnlyTTL(s):
 		// The new record takes over the link of the old one, so the value is neither released nor claimed.
-		v = value{w.record(key).GetValue(), was.value}
+		v = value{w.value(key), was.value}
 	default:
 		w.release(was)
 		w.shared.claim(v)

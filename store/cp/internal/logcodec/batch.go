@@ -14,7 +14,8 @@ func appendBatch(b []byte, m *logpb.Batch) []byte {
 	}
 	b = wire.AppendUint(b, 3, uint64(m.LeaderMs))
 	b = wire.AppendUint(b, 4, uint64(m.ElapsedMs))
-	return wire.AppendUint(b, 5, m.Term)
+	b = wire.AppendUint(b, 5, m.Term)
+	return wire.AppendUint(b, 6, m.Budget)
 }
 
 // ParseBatch replaces m by the batch in b. Values may refer to b.
@@ -22,7 +23,7 @@ func ParseBatch(b []byte, m *logpb.Batch) error {
 	r := wire.NewReader(b)
 	*m = logpb.Batch{
 		Version: uint32(r.Uint(1)), Commands: wire.Messages(&r, 2, parseCommand),
-		LeaderMs: int64(r.Uint(3)), ElapsedMs: int64(r.Uint(4)), Term: r.Uint(5),
+		LeaderMs: int64(r.Uint(3)), ElapsedMs: int64(r.Uint(4)), Term: r.Uint(5), Budget: r.Uint(6),
 	}
 	if r.Done() {
 		return nil

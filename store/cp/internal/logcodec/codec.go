@@ -68,7 +68,7 @@ func appendChange(b []byte, m *logpb.Change) []byte {
 
 func appendAnswer(b []byte, f wire.Field, m *logpb.Answer) []byte {
 	b, start := wire.Begin(b, f)
-	if m.Code != "" || m.Msg != "" || m.Reason != "" {
+	if m.Code != "" || m.Msg != "" || m.Reason != "" || m.PostponedWork != 0 {
 		return wire.End(Append(b, m), start)
 	}
 	b = wire.AppendUint(b, 1, m.Number)

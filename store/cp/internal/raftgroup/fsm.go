@@ -25,6 +25,8 @@ type Entry struct {
 	Index, Term uint64
 	Proposed    bool   // false for a change of members, which only advances the index
 	Data        []byte // as it was proposed; it must not be changed
+	// Unawaited means that this member has no Proposal for the entry, so its result is dropped.
+	Unawaited bool
 }
 
 // StateMachine is the state that a group replicates. One goroutine at a time calls Apply and Restore.
@@ -36,6 +38,8 @@ type StateMachine interface {
 	// keeps its no-ops to itself.
 	// The changes need not be synced, if they are in the group's engine.
 	Apply(entries []Entry) (results []any, err error)
+	// DiskCall identifies the call in which Apply may be waiting for the disk. It returns 0 if there is none.
+	DiskCall() uint64
 	// Snapshot captures the state. After an error Raft tries again later.
 	Snapshot() (Snapshot, error)
 	// Restore replaces the state by a snapshot, atomically and durably.
@@ -70,7 +74,8 @@ type fsm struct {
 
 	broken   error          // the first error
 	applying wake.Broadcast // entries are being applied
-	spans    sync.Map       // of the traced proposals in flight: []*tracing.Origin by the address of their data
+	// proposals has the []*tracing.Origin of each proposal in flight, by the address of its data.
+	proposals sync.Map
 }
 
 var _ raft.BatchingFSM = (*fsm)(nil)
@@ -81,11 +86,12 @@ var errStopped = errors.New("cp: the state machine has stopped")
 // ApplyBatch applies committed entries, and returns a result for each. Raft calls it
 // on every replica, in the order of the log.
 func (f *fsm) ApplyBatch(logs []*raft.Log) (results []any) {
-	defer f.dog.watch("a write of the state")()
 	f.awaitOwnDisk(logs)
 	if f.broken == nil {
 		var err error
-		results, err = f.machine.Apply(entriesOf(logs))
+		stop := f.dog.watchCalls("a read or write of the state", f.machine)
+		results, err = f.machine.Apply(f.entriesOf(logs))
+		stop()
 		f.fail(err)
 	}
 	if f.broken != nil {
@@ -98,6 +104,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) (results []any) {
 // awaitOwnDisk waits until committed entries are on this member's disk, and then announces that they are being applied.
 // It stops the machine if the disk fails.
 func (f *fsm) awaitOwnDisk(logs []*raft.Log) {
+	defer f.dog.watch("a write to the raft log")()
 	f.note(logs, "committed")
 	if waited, err := f.log.awaitPersisted(logs[len(logs)-1].Index); waited {
 		f.fail(err)
@@ -111,10 +118,11 @@ func (f *fsm) noteApplied(logs []*raft.Log) {
 	f.log.noteApplied(logs[len(logs)-1].Index)
 }
 
-func entriesOf(logs []*raft.Log) []Entry {
+func (f *fsm) entriesOf(logs []*raft.Log) []Entry {
 	entries := make([]Entry, len(logs))
 	for i, log := range logs {
-		entries[i] = Entry{Index: log.Index, Term: log.Term, Proposed: log.Type == raft.LogCommand, Data: log.Data}
+		_, awaited := f.proposals.Load(addressOf(log.Data))
+		entries[i] = Entry{Index: log.Index, Term: log.Term, Proposed: log.Type == raft.LogCommand, Data: log.Data, Unawaited: !awaited}
 	}
 	return entries
 }
@@ -125,10 +133,7 @@ func (f *fsm) Apply(log *raft.Log) any { return f.ApplyBatch([]*raft.Log{log})[0
 // note adds an event to the spans of the commands that are being applied.
 func (f *fsm) note(logs []*raft.Log, event string) {
 	for _, log := range logs {
-		if len(log.Data) == 0 {
-			continue
-		}
-		if traced, ok := f.spans.Load(&log.Data[0]); ok {
+		if traced, ok := f.proposals.Load(addressOf(log.Data)); ok {
 			for _, from := range traced.([]*tracing.Origin) {
 				from.Note(event)
 			}
@@ -174,7 +179,7 @@ type Proposal struct {
 	Applying <-chan struct{}
 
 	future raft.ApplyFuture // nil if a transfer has kept the entry from Raft
-	traced *byte            // its key in fsm.spans, or nil
+	key    *byte            // in fsm.proposals
 }
 
 // Propose passes an entry to Raft, and does not wait for its result. The caller must
@@ -184,17 +189,17 @@ func (g *Group) Propose(data []byte, traced []*tracing.Origin) Proposal {
 	if g.log.transfers.Load() > 0 {
 		return p // the leader is handing over to another, so Result returns NotLeader
 	}
-	p.traced = g.fsm.trace(data, traced)
+	p.key = addressOf(data)
+	g.fsm.proposals.Store(p.key, traced)
 	p.future = g.inst.raft.Load().ApplyLog(raft.Log{Data: data}, EnqueueTimeout)
 	return p
 }
 
-// trace stores the spans of an entry, and returns their key in f.spans. It returns nil if there are none.
-func (f *fsm) trace(data []byte, traced []*tracing.Origin) *byte {
-	if len(traced) == 0 || len(data) == 0 {
+// addressOf identifies the data of an entry. Raft passes the proposed slice itself to the leader's state machine.
+func addressOf(data []byte) *byte {
+	if len(data) == 0 {
 		return nil
 	}
-	f.spans.Store(&data[0], traced)
 	return &data[0]
 }
 
@@ -210,7 +215,7 @@ func (g *Group) Result(p Proposal) (any, error) {
 		return nil, raftError(g.inst.raft.Load(), raft.ErrLeadershipTransferInProgress)
 	}
 	err := p.future.Error()
-	g.fsm.spans.Delete(p.traced)
+	g.fsm.proposals.Delete(p.key)
 	g.noteProposal(err)
 	if err == nil {
 		err, _ = p.future.Response().(error)

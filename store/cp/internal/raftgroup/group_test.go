@@ -61,6 +61,8 @@ func (l *list) current() listState {
 	return l.state
 }
 
+func (l *list) DiskCall() uint64 { return 0 }
+
 func (l *list) Snapshot() (Snapshot, error) { return l.current(), nil }
 
 func (l *list) Restore(source io.Reader) error {

@@ -31,7 +31,7 @@ const (
 )
 
 // watchdog ends the replica if its disk no longer answers. storage and fsm have it watch each
-// of their writes. If one waits while the disk completes nothing for diskLimit, the replica fails
+// of their calls to the disk. If one waits while the disk completes nothing for diskLimit, the replica fails
 // with ErrStuck, and Run returns this error: see endOrAbandon.
 //
 // Time is counted in beats, during which the process runs. If the process was stopped or the
@@ -52,7 +52,13 @@ type watchdog struct {
 type task struct {
 	what  string
 	since int64
+	// caller is set if the task also computes. Then only the time within one of its calls counts.
+	caller diskCaller
+	call   uint64 // of caller, at the last beat
 }
+
+// diskCaller is the part of StateMachine that a watchdog needs.
+type diskCaller interface{ DiskCall() uint64 }
 
 func (w *watchdog) beat() {
 	now := w.now.Add(1)
@@ -62,6 +68,12 @@ func (w *watchdog) beat() {
 		w.seen, w.moved = p, now
 	}
 	for t := range w.busy {
+		if t.caller != nil {
+			call := t.caller.DiskCall()
+			if call == 0 || call != t.call {
+				t.since, t.call = now, call
+			}
+		}
 		if idle := time.Duration(now-max(t.since, w.moved)) * tick; idle > diskLimit {
 			delete(w.busy, t)
 			w.fail(fmt.Errorf("%w: %s waits, and the disk has finished nothing for %v", ErrStuck, t.what, diskLimit))
@@ -83,8 +95,11 @@ func (w *watchdog) idle() (longest time.Duration) {
 func (w *watchdog) ran() time.Duration { return time.Duration(w.now.Load()) * tick }
 
 // watch begins to watch a call, and returns a function that ends this.
-func (w *watchdog) watch(what string) func() {
-	t := &task{what: what, since: w.now.Load()}
+func (w *watchdog) watch(what string) func() { return w.watchCalls(what, nil) }
+
+// watchCalls is watch for a task that may compute for any time between its calls to the disk.
+func (w *watchdog) watchCalls(what string, caller diskCaller) func() {
+	t := &task{what: what, since: w.now.Load(), caller: caller}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.busy == nil {

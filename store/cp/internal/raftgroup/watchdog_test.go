@@ -39,6 +39,33 @@ func TestWatchdogWaitsForADiskThatGoesOn(t *testing.T) {
 	}
 }
 
+// callerFunc is a diskCaller.
+type callerFunc func() uint64
+
+func (f callerFunc) DiskCall() uint64 { return f() }
+
+func TestWatchdogCountsOnlyTheTimeWithinOneDiskCall(t *testing.T) {
+	calls := uint64(0)
+	for name, c := range map[string]struct {
+		caller callerFunc
+		stuck  bool
+	}{
+		"computes":         {func() uint64 { return 0 }, false},
+		"makes many calls": {func() uint64 { calls++; return calls }, false},
+		"hangs in a call":  {func() uint64 { return 7 }, true},
+	} {
+		var failed error
+		w := &watchdog{fail: func(err error) { failed = err }, progress: idle}
+		w.watchCalls("an entry", c.caller)
+		for range 2 * diskLimit / tick {
+			w.beat()
+		}
+		if errors.Is(failed, ErrStuck) != c.stuck {
+			t.Errorf("a task that %s: %v", name, failed)
+		}
+	}
+}
+
 func TestWatchdogCountsOnlyTheTimeTheProcessRan(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		var failed error

@@ -32,7 +32,7 @@ func drawFile(file, clusterVersion string) error {
 		return err
 	}
 	scripts := slices.Repeat([]func(*leader){(*leader).proposeRandom}, randomLogs)
-	scripts = append(scripts, (*leader).fillLease, (*leader).exceedSizes, (*leader).fillSession)
+	scripts = append(scripts, (*leader).fillLease, (*leader).exceedSizes, (*leader).readLargeValues, (*leader).fillSession)
 	var logs []raftLog
 	for seed, script := range scripts {
 		l := &leader{rng: rand.New(rand.NewPCG(uint64(seed), 0)), version: clusterversion.Version(version), term: 1}
@@ -79,6 +79,8 @@ type leader struct {
 	machine *kvstate.Machine
 	log     raftLog
 	err     error
+	// follows makes the replicas that apply the log skip the results, as followers do.
+	follows bool
 
 	index, term uint64
 	clockMS     int64
@@ -95,12 +97,19 @@ func (l *leader) entry(commands ...*logpb.Command) raftgroup.Entry {
 	l.index++
 	l.clockMS += elapsed
 	batch := &logpb.Batch{Version: backup.Format, Commands: commands, LeaderMs: l.clockMS, ElapsedMs: elapsed, Term: l.term}
+	if l.version.Allows(clusterversion.EntryBudgets) {
+		batch.Budget = pick[uint64](l, 1, kvstate.EntryBudget)
+	}
 	return raftgroup.Entry{Index: l.index, Term: l.term, Proposed: true, Data: logcodec.Append(nil, batch)}
 }
 
 // commit applies entries together, and returns the answers to all their commands.
 func (l *leader) commit(entries ...raftgroup.Entry) (answers []*logpb.Answer) {
-	l.log = append(l.log, entries)
+	logged := slices.Clone(entries)
+	for i := range logged {
+		logged[i].Unawaited = l.follows
+	}
+	l.log = append(l.log, logged)
 	results, err := l.machine.Apply(entries)
 	l.err = errors.Join(l.err, err)
 	for _, result := range results {
@@ -114,6 +123,7 @@ func (l *leader) proposeRandom() {
 	for len(l.log) < logLength && l.err == nil {
 		var entries []raftgroup.Entry
 		var all []*logpb.Command
+		l.follows = l.oneIn(2)
 		for range 1 + l.rng.IntN(2) {
 			if l.oneIn(30) {
 				l.term++

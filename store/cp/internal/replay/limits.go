@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 
@@ -60,6 +61,32 @@ func (l *leader) exceedSizes() {
 		txnOf(slices.Repeat([]*logpb.Step{get}, store.MaxSteps+1)...),
 		txnOf(slices.Repeat([]*logpb.Step{setTTL}, store.MaxRequest/store.MaxValue+1)...),
 	)
+}
+
+// readLargeValues compares, gets and increments large values, of which a replica loads only those that it needs.
+func (l *leader) readLargeValues() {
+	value := bytes.Repeat([]byte("1"), store.MaxValue)
+	l.propose(&logpb.Command{Op: logpb.Command_OP_PUT, Key: "k", Value: value})
+	get, add := &logpb.Step{Op: logpb.Command_OP_GET, Key: "k"}, &logpb.Step{Op: logpb.Command_OP_INCREMENT, Key: "n", Delta: 1}
+	commands := []*logpb.Command{
+		{Op: logpb.Command_OP_INCREMENT, Key: "k"},
+		{Op: logpb.Command_OP_PUT, Key: "k", Condition: logpb.Command_CONDITION_ABSENT},
+		{Op: logpb.Command_OP_PUT, Key: "k", Condition: logpb.Command_CONDITION_VALUE, ExpectValue: make([]byte, len(value))},
+	}
+	for _, gets := range []int{1, 5, store.MaxSteps} {
+		commands = append(commands, txnOf(slices.Repeat([]*logpb.Step{get}, gets)...), txnOf(append(slices.Repeat([]*logpb.Step{get}, gets), add)...))
+	}
+	for relation := logpb.Compare_RELATION_EQUAL; relation <= logpb.Compare_RELATION_GREATER; relation++ {
+		for _, other := range [][]byte{value, value[1:]} {
+			c := txnOf(add)
+			c.Txn.If = []*logpb.Compare{{Key: "k", Target: logpb.Compare_TARGET_VALUE, Relation: relation, Value: other}}
+			commands = append(commands, c)
+		}
+	}
+	for range 2 { // the second time, a replica has the entry without awaiting it
+		l.proposeInSession(commands...)
+		l.follows = true
+	}
 }
 
 // fillSession makes more requests, with more steps, than a session stores.
