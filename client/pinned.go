@@ -72,7 +72,9 @@ func (p pinned) write(ctx context.Context, w *groupWrite, s *Session) (err error
 	r.Token, r.SessionWaitNs = tok, int64(w.wait)
 	r.SessionOptional = s.own != nil
 	k := p.newCall(call.EntryWrite, c.Name(), keyspace, c.Key)
-	if k.Keyspace.Mode == store.AP && call.OfWrite(k.Keyspace, c.W) == call.AckedWrite {
+	if c.OnlyReads() {
+		k.Kind = call.EntryRead
+	} else if k.Keyspace.Mode == store.AP && call.OfWrite(k.Keyspace, c.W) == call.AckedWrite {
 		k.Kind = call.EntryAckedWrite
 	}
 	k.Request, k.Response = r, response

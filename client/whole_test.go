@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -187,6 +188,27 @@ func TestTxnSeesAndChangesAGroupAtOneInstant(t *testing.T) {
 			t.Errorf("a has %s, b has %s", a, b)
 		}
 	})
+}
+
+func TestTxnOfGetsIsRepeatedAndNeverUnknown(t *testing.T) {
+	for _, at := range []string{"", "n2"} {
+		whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
+			ks := join(t, m, at).Keyspace("ks")
+			_, err := ks.Put(t.Context(), "k", make([]byte, store.MaxValue))
+			must(t, err)
+			gets := func(n int) error {
+				_, err := ks.Txn(t.Context(), store.Txn{Then: slices.Repeat([]store.Step{client.GetStep("k")}, n)})
+				return err
+			}
+			if legal, beyond := gets(4), gets(5); legal != nil || !errors.Is(beyond, store.TooLarge) {
+				t.Errorf("at %q, 4 gets of 1 MiB: %v; 5 gets: %v", at, legal, beyond)
+			}
+			must(t, m.SetFaults(t.Context(), slices.Concat(link.Isolate("n1", m.Nodes()), link.Isolate("n2", m.Nodes()))))
+			if err := gets(1); !errors.Is(err, store.Unavailable) {
+				t.Errorf("at %q, without a majority: %v", at, err)
+			}
+		})
+	}
 }
 
 func TestWatchSurvivesItsNodes(t *testing.T) {

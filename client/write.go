@@ -54,7 +54,7 @@ func (k *Keyspace) write(ctx context.Context, w *groupWrite, opts []Option) (err
 	name := c.Name()
 	ctx, traced := k.begin(ctx, name)
 	defer func() { tracing.End(traced, err) }()
-	defer k.describe(&err, store.Call{Name: name, Key: keyOrPrefix(c.Key, c.Prefix), Write: c.Op != store.KeepAlive})
+	defer k.describe(&err, store.Call{Name: name, Key: keyOrPrefix(c.Key, c.Prefix), Write: c.Op != store.KeepAlive && !c.OnlyReads()})
 	if err := k.setWriteOptions(ctx, o, opts); err != nil {
 		return err
 	}

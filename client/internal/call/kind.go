@@ -28,6 +28,8 @@ var (
 	CPWrite = Kind{toLeader, aMajority, inGroup, whileReachable}
 	// WriteSession opens or closes the session of those numbers.
 	WriteSession = Kind{toLeader, aMajority, anywhere, whileAble}
+	// ReadingTxn is a transaction whose steps are all gets.
+	ReadingTxn = Kind{toLeader, aMajority, anywhere, whileReachable}
 	// LocalWrite is an ap write with w=local.
 	LocalWrite = Kind{toNearest, anyNode, atSameNode, untilDeadline}
 	// AckedWrite is an ap write that waits for other replicas.
