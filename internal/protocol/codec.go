@@ -34,7 +34,7 @@ const plainOverhead = 344
 // itemOverhead is the same for each item, comparison, step and result of a step.
 const itemOverhead = 80
 
-// Message is a proto.Message, a *ReadAnswer or a *WriteAnswer.
+// Message is a proto.Message, a *ReadAnswer or a *WriteAnswer. To decode, it may also be a *Request.
 type Message any
 
 // The requests as plainCodecs.
@@ -84,6 +84,8 @@ func unmarshal(b []byte, m Message) (err error) {
 		return nil
 	}
 	switch m := m.(type) {
+	case *Request:
+		err = m.decode(b)
 	case *ReadAnswer:
 		r := new(kvpb.ReadResponse)
 		err = proto.Unmarshal(b, r)

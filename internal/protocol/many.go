@@ -315,7 +315,7 @@ func EncodePlain(m Message) (Encoded, bool) {
 func (e Encoded) Free() { buffers.Put(e.buffer) }
 
 // Codec is the codec of protobuf, which also encodes Batch and Frames as messages of Many, sends Encoded, and
-// decodes ReadAnswer and WriteAnswer. The bytes on the wire are the same.
+// decodes Request, ReadAnswer and WriteAnswer. The bytes on the wire are the same.
 //
 // It does not use the codec that is registered with gRPC, because an application may have replaced that.
 type Codec struct{}

@@ -13,6 +13,14 @@ import (
 // longestRetryAfter limits how long a client should wait before it repeats a large write.
 const longestRetryAfter = 4 * time.Second
 
+const (
+	// stepMemory is about how many bytes a step or a comparison takes beside its key and value, in the request, the
+	// command, the log entry and the result together.
+	stepMemory = 512
+	// fewSteps is the most steps and comparisons of a transaction that does not count as a large write for them.
+	fewSteps = 32
+)
+
 // groupWrites describes the large writes of one group that are in progress.
 type groupWrites struct {
 	bytes atomic.Int64
@@ -31,11 +39,13 @@ type largeWrite struct {
 // does. The writes of a group without a majority wait until their deadlines, and may use up the limit. So
 // groups with few bytes in progress may exceed it by a quarter.
 func (s *kv) admitBytes(ctx context.Context, p *place, r *kvpb.WriteRequest, work admission.Work) (largeWrite, error) {
-	if work.Class != admission.LargeWrite || s.limiter.WriteBytes == 0 || forCatalog(r) {
+	txn := r.GetTxn()
+	steps := len(txn.GetIf()) + len(txn.GetThen()) + len(txn.GetElse())
+	if (work.Class != admission.LargeWrite && steps <= fewSteps) || s.limiter.WriteBytes == 0 || forCatalog(r) {
 		return largeWrite{}, nil
 	}
 	group, _ := s.limiter.groupBytes.LoadOrStore(p.group, new(groupWrites))
-	w, limit, now := largeWrite{int64(work.Size), group.(*groupWrites)}, s.limiter.WriteBytes, time.Since(s.began)
+	w, limit, now := largeWrite{int64(max(work.Size, 0) + steps*stepMemory), group.(*groupWrites)}, s.limiter.WriteBytes, time.Since(s.began)
 	inGroup := w.group.bytes.Add(w.size)
 	if inGroup == w.size {
 		w.group.advancedAt.Store(int64(now))
