@@ -87,10 +87,15 @@ func (t *tx) commit() error {
 	}
 	t.commitValues(b)
 	t.commitSessions(b)
+	t.commitAnswers(b)
 	t.commitLeases(b)
 	t.commitChanges(rows)
 	t.s.setRow(b, keyState, "", t.s.meta)
 	t.s.size.Save(b)
+	if t.err != nil {
+		b.Close()
+		return t.err
+	}
 	t.s.disk.begin()
 	err := b.Commit(false)
 	t.s.disk.end()
@@ -317,7 +322,7 @@ func (t *tx) committedValue(key string) []byte {
 	if t.committedMeta(key).size == 0 {
 		return nil // the engine would read all older versions of a deleted key, of which a lock has many
 	}
-	row, _, err := t.s.recordRow(key)
+	row, _, err := t.s.row(keyRecord, []byte(key))
 	if err == nil {
 		row, err = t.s.expand(row)
 	}

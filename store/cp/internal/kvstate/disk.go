@@ -46,11 +46,11 @@ func (s *state) scan(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
 	})
 }
 
-// recordRow returns a copy of the committed row of a key's record, without its linked value.
-func (s *state) recordRow(key string) (row []byte, found bool, err error) {
+// row returns a copy of a committed row, without its linked values.
+func (s *state) row(kind byte, name []byte) (row []byte, found bool, err error) {
 	s.disk.begin()
 	defer s.disk.end()
-	return s.space.Get(s.key(keyRecord, []byte(key)))
+	return s.space.Get(s.key(kind, name))
 }
 
 // expand returns a row with its linked value.

@@ -266,7 +266,7 @@ func (s *state) committedMeta(key string) (recordMeta, error) {
 
 // storedMeta reads the metadata of a key's record from the engine.
 func (s *state) storedMeta(key string) (recordMeta, error) {
-	row, found, err := s.recordRow(key)
+	row, found, err := s.row(keyRecord, []byte(key))
 	if err != nil || !found {
 		return recordMeta{}, err
 	}

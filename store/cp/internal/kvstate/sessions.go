@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
-	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -23,7 +22,6 @@ const (
 	maxKept      = 1024           // answers that the group keeps for a session
 	maxKeptValue = 4 << 10        // bytes of values in a kept answer
 	maxKeptSteps = 16 << 10       // steps in the answers of a session, beyond which no long one is kept
-	answersInRow = 16             // how many consecutive numbers share a row
 	sessionIdle  = 60 * 60 * 1000 // milliseconds of leader-proposed time before a session may be evicted
 )
 
@@ -31,46 +29,8 @@ const (
 // (Ongaro, "Consensus: Bridging Theory and Practice", 6.3).
 type session struct {
 	*logpb.Session
-	answers map[uint64]*logpb.Answer // by number
-}
-
-// answerRow identifies a row of kept answers. The requests that a client has in progress have
-// neighbouring numbers, so they change few rows.
-type answerRow struct{ session, row uint64 }
-
-func rowOf(session, number uint64) answerRow { return answerRow{session, number / answersInRow} }
-
-func (k answerRow) bytes() []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, k.session), k.row)
-}
-
-func (k answerRow) compare(other answerRow) int {
-	return cmp.Or(cmp.Compare(k.session, other.session), cmp.Compare(k.row, other.row))
-}
-
-// in returns the answers of a session in the row as they are stored, or nil if there are none.
-func (k answerRow) in(s *session) *logpb.Answers {
-	row := logpb.Answers{Answers: make([]*logpb.Answer, 0, answersInRow)}
-	for i := range uint64(answersInRow) {
-		if a := s.answers[k.row*answersInRow+i]; a != nil {
-			row.Answers = append(row.Answers, withoutReason(a))
-		}
-	}
-	if len(row.Answers) == 0 {
-		return nil
-	}
-	return &row
-}
-
-// withoutReason returns an answer as it is stored. Releases up to 0.3.0 store no reason, and the rows of
-// replicas must not differ.
-func withoutReason(a *logpb.Answer) *logpb.Answer {
-	if a.Reason == "" {
-		return a
-	}
-	stored := proto.CloneOf(a)
-	stored.Reason = ""
-	return stored
+	// answers has the number of steps of each kept answer, by request number. The answers are in rows: see answerCache.
+	answers map[uint64]int
 }
 
 func (t *tx) commitSessions(b *engine.Batch) {
@@ -79,17 +39,6 @@ func (t *tx) commitSessions(b *engine.Batch) {
 			b.Delete(t.s.key(keySession, numberKey(id)))
 		} else {
 			t.s.setRow(b, keySession, string(numberKey(id)), s.Session)
-		}
-	}
-	for _, k := range slices.SortedFunc(maps.Keys(t.answers), answerRow.compare) {
-		var row *logpb.Answers
-		if s := t.s.sessions[k.session]; s != nil {
-			row = k.in(s)
-		}
-		if row == nil {
-			b.Delete(t.s.key(keyAnswer, k.bytes()))
-		} else {
-			t.s.setRow(b, keyAnswer, string(k.bytes()), row)
 		}
 	}
 }
@@ -106,7 +55,7 @@ func (t *tx) openSession(owner string) *logpb.Answer {
 		t.evict(oldest)
 	}
 	id := t.nextRevision()
-	t.s.sessions[id] = &session{Session: &logpb.Session{Id: id, LastMs: t.s.meta.LeaderMs, Owner: owner}, answers: make(map[uint64]*logpb.Answer)}
+	t.s.sessions[id] = &session{Session: &logpb.Session{Id: id, LastMs: t.s.meta.LeaderMs, Owner: owner}, answers: make(map[uint64]int)}
 	t.sessions[id] = true
 	t.s.owners.Store(id, owner)
 	t.s.meta.Sessions = uint64(len(t.s.sessions))
@@ -160,8 +109,8 @@ func (t *tx) sessionOf(c *logpb.Command) (*session, *logpb.Answer) {
 	case c.Number < s.Lowest:
 		return nil, &logpb.Answer{Code: string(store.SessionExpired), Msg: fmt.Sprintf("request %d is below %d, the lowest the session has open", c.Number, s.Lowest)}
 	}
-	if kept := s.answers[c.Number]; kept != nil && !mutant.M6 {
-		return nil, t.repeatedAnswer(c, kept)
+	if _, kept := s.answers[c.Number]; kept && !mutant.M6 {
+		return nil, t.repeatedAnswer(c, t.keptAnswer(s, c.Number))
 	}
 	t.sessions[s.Id] = true
 	s.LastMs = t.s.meta.LeaderMs
@@ -180,14 +129,13 @@ func (t *tx) keepAnswer(s *session, number uint64, answer *logpb.Answer) {
 	if n := len(answer.Steps); n > store.MaxSteps && s.keptSteps()+n > maxKeptSteps {
 		answer, omitted = withoutSteps(answer, fmt.Sprintf("the results of its %d steps", n)), 0
 	}
-	s.answers[number] = withoutLargeValues(answer, omitted)
-	t.answers[rowOf(s.Id, number)] = true
+	t.addAnswer(s, withoutLargeValues(answer, omitted))
 }
 
 // keptSteps returns the number of steps in the answers of the session.
 func (s *session) keptSteps() (n int) {
-	for _, a := range s.answers {
-		n += len(a.Steps)
+	for _, steps := range s.answers {
+		n += steps
 	}
 	return n
 }
@@ -241,7 +189,7 @@ func (t *tx) forget(s *session, lowest uint64) {
 	from := s.Lowest
 	s.Lowest = lowest
 	drop := func(number uint64) {
-		if s.answers[number] != nil {
+		if _, kept := s.answers[number]; kept {
 			delete(s.answers, number)
 			t.answers[rowOf(s.Id, number)] = true
 		}
@@ -262,10 +210,11 @@ func (t *tx) forget(s *session, lowest uint64) {
 // loadSessions reads the sessions of the current generation.
 func (s *state) loadSessions(view *engine.View) error {
 	s.sessions = make(map[uint64]*session)
+	s.answers = answerCache{}
 	s.owners.Clear()
 	var failed error
 	for _, b := range view.Scan(s.key(keySession, nil), s.key(keySession+1, nil), &failed) {
-		row := &session{Session: new(logpb.Session), answers: make(map[uint64]*logpb.Answer)}
+		row := &session{Session: new(logpb.Session), answers: make(map[uint64]int)}
 		if err := decodeRow("session", b, row.Session); err != nil {
 			return err
 		}
@@ -280,8 +229,7 @@ func (s *state) loadSessions(view *engine.View) error {
 		}
 		if row := s.sessions[binary.BigEndian.Uint64(key[prefix:])]; row != nil {
 			for _, a := range answers.Answers {
-				a.Reason = string(reason.FromText(store.Code(a.Code), a.Msg)) // see withoutReason
-				row.answers[a.Number] = a
+				row.answers[a.Number] = len(a.Steps)
 			}
 		}
 	}

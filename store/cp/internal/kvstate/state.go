@@ -47,6 +47,7 @@ type state struct {
 	gen      uint64
 	meta     *logpb.State
 	sessions map[uint64]*session
+	answers  answerCache
 	owners   sync.Map // of the sessions, by ID, for readers beside the state machine
 	leases   map[uint64]*logpb.Lease
 	deps     token.Deps // meta.Deps, decoded
