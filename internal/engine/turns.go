@@ -85,8 +85,16 @@ func (r *Reader) close() {
 // Count counts n bytes that the caller is about to read or copy. It may return ErrNoTurn.
 func (r *Reader) Count(n int) error {
 	r.bytes += n
+	if r.bytes <= LargeRow {
+		return nil
+	}
+	return r.TakeTurn()
+}
+
+// TakeTurn takes a turn unless the reader has one. It returns ErrNoTurn if none is free.
+func (r *Reader) TakeTurn() error {
 	// A node must follow its catalog however busy its clients keep it.
-	if r.bytes <= LargeRow || r.hasTurn || r.v.s.group == store.CatalogGroup {
+	if r.hasTurn || r.v.s.group == store.CatalogGroup {
 		return nil
 	}
 	select {

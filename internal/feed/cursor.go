@@ -23,6 +23,10 @@ const (
 	ChangeBytes = 2 * stall.Large
 )
 
+// FarBehind is the number of entries by which a cursor may lag before each Read needs a turn of the engine. Otherwise
+// thousands of watches that catch up would all be runnable, and every other request would wait for them.
+const FarBehind = 1024
+
 // Batch collects the changes of one Read.
 type Batch struct {
 	Changes []store.Change

@@ -219,13 +219,8 @@ func (c *cursor) Read(f feed.Filter, until uint64) ([]store.Change, <-chan struc
 // readView returns one batch of the changes up to a revision of the view.
 func (c *cursor) readView(v *kvstate.View, f feed.Filter, until uint64) ([]store.Change, error) {
 	var batch feed.Batch
-	var err error
-	if c.next > v.Since {
-		err = c.collect(&batch, v, recentFrom(v, c.next), f, until)
-		return batch.Changes, err
-	}
-	err = v.Read(context.Background(), func(r *engine.Reader) error {
-		err := c.collect(&batch, v, v.ChangesOf(r, f.Matches, c.next), f, until)
+	err := v.Read(context.Background(), func(r *engine.Reader) error {
+		err := c.collect(&batch, v, r, f, until)
 		if errors.Is(err, engine.ErrNoTurn) && len(batch.Changes) > 0 {
 			return nil // the next Read waits
 		}
@@ -235,7 +230,16 @@ func (c *cursor) readView(v *kvstate.View, f feed.Filter, until uint64) ([]store
 }
 
 // collect moves through the history until the batch is full.
-func (c *cursor) collect(batch *feed.Batch, v *kvstate.View, history iter.Seq2[kvstate.Change, error], f feed.Filter, until uint64) error {
+func (c *cursor) collect(batch *feed.Batch, v *kvstate.View, r *engine.Reader, f feed.Filter, until uint64) error {
+	if until > c.Index()+feed.FarBehind {
+		if err := r.TakeTurn(); err != nil {
+			return err
+		}
+	}
+	history := recentFrom(v, c.next)
+	if c.next <= v.Since {
+		history = v.ChangesOf(r, f.Matches, c.next)
+	}
 	count := 0
 	for row, err := range history {
 		if err != nil {
@@ -247,7 +251,7 @@ func (c *cursor) collect(batch *feed.Batch, v *kvstate.View, history iter.Seq2[k
 		if row.Revision > until {
 			break
 		}
-		events, err := eventsOf(row, f)
+		events, err := eventsOf(r, row, f)
 		if err != nil {
 			return err
 		}
@@ -280,13 +284,17 @@ func recentFrom(v *kvstate.View, revision uint64) iter.Seq2[kvstate.Change, erro
 	}
 }
 
-// eventsOf returns the events of a change that pass the filter.
-func eventsOf(row kvstate.Change, f feed.Filter) (events []store.Event, _ error) {
+// eventsOf returns the events of a change that pass the filter. It counts them in r, because thousands of watches
+// may copy the same change.
+func eventsOf(r *engine.Reader, row kvstate.Change, f feed.Filter) (events []store.Event, _ error) {
 	for _, e := range row.Events {
 		switch {
 		case e.Prefix && f.Overlaps(e.Key):
 			return nil, deletedWithoutEvents(row.Revision)
 		case !e.Prefix && f.Matches(e.Key):
+			if err := r.Count(len(e.Key) + len(e.Value)); err != nil {
+				return nil, err
+			}
 			events = append(events, eventOf(e))
 		}
 	}

@@ -23,6 +23,9 @@ func (v *View) Read(ctx context.Context, read func(Reader) error) error {
 	return v.snap.Read(ctx, func(rows *engine.Reader) error { return read(Reader{v, rows}) })
 }
 
+// TakeTurn is that of engine.Reader.
+func (r Reader) TakeTurn() error { return r.rows.TakeTurn() }
+
 // Rows returns the rows of the keys in a range. With keysOnly, it reads no rows and yields nil in their place.
 func (r Reader) Rows(keys scan.Range, keysOnly bool) scan.Rows {
 	lo, hi := keyBounds(keys)

@@ -148,6 +148,11 @@ func (w *Cursor) readView(v *state.View, f feed.Filter, until uint64) ([]store.C
 // collect moves through the log until the batch is full.
 func (w *Cursor) collect(batch *feed.Batch, r state.Reader, f feed.Filter, until uint64) (failed error) {
 	v := r.View
+	if min(until, v.Position) > w.cursor+feed.FarBehind {
+		if err := r.TakeTurn(); err != nil {
+			return err
+		}
+	}
 	for position, entry := range v.Entries(w.cursor+1, &failed) {
 		if position > until {
 			break

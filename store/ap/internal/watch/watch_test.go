@@ -56,6 +56,52 @@ func TestSlowCursorReadsInBatches(t *testing.T) {
 	})
 }
 
+func TestOnlyACursorThatIsFarBehindWaitsForATurn(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		a := start(t, "n1", "n1")
+		var cursors []*Cursor // the first is behind by one more entry
+		for i := range feed.FarBehind + 1 {
+			if i < 2 {
+				cursor, err := Latest(Config{Views: a.Views, Tracker: a.Tracker})
+				if err != nil {
+					t.Fatal(err)
+				}
+				cursors = append(cursors, cursor)
+			}
+			put(t, a, "k", "v")
+		}
+		v, _, err := a.Views.Acquire()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer a.Views.Release(v)
+		free, read := make(chan struct{}), make(chan int, len(cursors))
+		for range 2 { // all turns of the engine
+			go func() {
+				_ = v.Read(t.Context(), func(r state.Reader) error {
+					defer func() { <-free }()
+					return r.TakeTurn()
+				})
+			}()
+		}
+		synctest.Wait()
+		for i, cursor := range cursors {
+			go func() {
+				if _, _, err := cursor.Read(keyindex.Range{Text: "other"}, math.MaxUint64); err != nil {
+					t.Error(err)
+				}
+				read <- i
+			}()
+		}
+		synctest.Wait()
+		if len(read) != 1 || <-read != 1 {
+			t.Fatal("only the second cursor should read without a turn")
+		}
+		close(free)
+		<-read
+	})
+}
+
 // start runs the applier of a node until the test ends. The test must be in a bubble.
 func start(t *testing.T, node string, members ...string) *state.Applier {
 	e, err := engine.Open(engine.Config{Dir: "data", FS: vfs.NewMem(), MemTable: 256 << 10, Cache: 1 << 20})
