@@ -18,6 +18,8 @@ type Read struct {
 	Page, Continues bool
 	// Share, unless it is 0, replaces the share of the account if it is less.
 	Share int64
+	// Meter, if set, is the one with which Run takes memory as it goes. If that fails, the read waits for more.
+	Meter *Meter
 }
 
 // Busy is the result of Read.Run if the replica has rejected the read, because too many large values are being read.
@@ -40,12 +42,50 @@ func (a *Account) Fetch(ctx context.Context, r Read) (taken int64, ok bool) {
 	if r.Continues || (r.Page && a.hasWaiters()) {
 		return a.fetchInTurn(ctx, r, pageBytes)
 	}
-	need := a.Charge(r.Run())
-	if need == 0 || (need != Busy && a.takeNow(need, r.Share)) {
+	need, held, complete := a.run(r, 0)
+	if complete && held > 0 && need <= held+Small {
+		a.Add(need - held)
+		return need, true
+	}
+	a.Release(held)
+	if complete && (need == 0 || a.takeNow(need, r.Share)) {
 		return need, true
 	}
 	r.Drop()
 	return a.fetchInTurn(ctx, r, need)
+}
+
+// run runs a read for which bytes are taken, and returns what it holds afterwards. If the read is complete, need is the
+// size of its result. Otherwise it is what the next attempt should wait for.
+func (a *Account) run(r Read, taken int64) (need, held int64, complete bool) {
+	held, lacked := taken, int64(0)
+	if r.Meter != nil {
+		r.Meter.reset(taken)
+	}
+	need = a.Charge(r.Run())
+	if r.Meter != nil {
+		held, lacked = r.Meter.reset(0)
+	}
+	switch {
+	case lacked > 0:
+		return a.nextGuess(lacked, held), held, false
+	case need == Busy:
+		return store.MaxValue, held, false
+	}
+	return need, held, true
+}
+
+// nextGuess returns the bytes for a read that holds some and had no room for size. It doubles the size, so that all
+// attempts together do at most twice the work. It stays within the account's share as long as the read may fit into it.
+func (a *Account) nextGuess(size, held int64) int64 {
+	b := a.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	room := b.share() - (a.held - held)
+	if size > room {
+		room = b.limit
+	}
+	return min(2*size, room)
 }
 
 // fetchInTurn is Fetch for a read that first waits for the bytes that it is expected to need.
@@ -57,25 +97,21 @@ func (a *Account) fetchInTurn(ctx context.Context, r Read, expected int64) (take
 	}
 	defer deadline.ExtendWhile(ctx, a.budget.isAdvancing)()
 	for {
-		taken = expected
-		if expected == Busy {
-			taken = store.MaxValue
-		}
-		if !a.await(ctx, taken, r.Share) {
+		if !a.await(ctx, expected, r.Share) {
 			break
 		}
-		need := a.Charge(r.Run())
-		if need != Busy && (need <= taken+Small || r.Page) {
-			a.Add(need - taken)
+		need, held, complete := a.run(r, expected)
+		if complete && (need <= held+Small || r.Page) {
+			a.Add(need - held)
 			return need, true
 		}
 		r.Drop()
-		a.Release(taken)
+		a.Release(held)
 		expected = need
 		if sleep.For(ctx, RetryInterval) != nil {
 			break
 		}
 	}
-	a.Rejected(taken)
+	a.Rejected(expected)
 	return 0, false
 }
