@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/store"
@@ -66,22 +67,56 @@ func (k *Keyspace) GetMulti(ctx context.Context, keys []string, opts ...Option) 
 	seen, end := k.beginBatch(ctx, o.session)
 	defer end()
 	got := make([]Got, len(keys))
-	var bytes atomic.Int64
+	values := valueCounter{check: protocol.ValueCheckOf(ctx)}
 	err = k.spread(ctx, len(keys), o.session, func(i int) string { return keys[i] }, func(i int) {
-		if bytes.Load() > MaxBatchBytes {
-			got[i] = Got{Item{Key: keys[i]}, k.explain(tooMuch("what was found before", bytes.Load()))}
+		if err := values.exceeded(); err != nil {
+			got[i] = Got{Item{Key: keys[i]}, k.explain(err)}
 			return
 		}
 		err := k.branch(o.session, seen, func(in Option) (err error) {
 			got[i].Item, err = k.Get(ctx, keys[i], append(slices.Clone(opts), in)...)
 			return err
 		})
-		got[i].Key, got[i].Err = keys[i], k.explain(transport.AsRead(err))
-		for _, v := range got[i].Values {
-			bytes.Add(int64(len(v)))
+		if rejected := values.add(got[i].Values); rejected != nil {
+			got[i].Item, err = Item{}, rejected
 		}
+		got[i].Key, got[i].Err = keys[i], k.explain(transport.AsRead(err))
 	})
 	return got, err
+}
+
+// valueCounter counts the values that a GetMulti finds. It is safe for concurrent use.
+type valueCounter struct {
+	check    func(size int) error // see protocol.WithValueCheck; may be nil
+	bytes    atomic.Int64
+	rejected atomic.Pointer[store.Error] // by check
+}
+
+// add counts the values of a key. It returns an error if they must be dropped.
+func (c *valueCounter) add(values [][]byte) error {
+	size := 0
+	for _, v := range values {
+		size += len(v)
+	}
+	if c.check != nil && size > 0 {
+		if err := c.check(size); err != nil {
+			c.rejected.Store(store.AsError(err))
+			return err
+		}
+	}
+	c.bytes.Add(int64(size))
+	return nil
+}
+
+// exceeded returns an error if no further key may be read.
+func (c *valueCounter) exceeded() error {
+	if err := c.rejected.Load(); err != nil {
+		return err
+	}
+	if bytes := c.bytes.Load(); bytes > MaxBatchBytes {
+		return tooMuch("what was found before", bytes)
+	}
+	return nil
 }
 
 // Batch makes several writes at the same time, and returns the results in the order of the commands. Check the Err of

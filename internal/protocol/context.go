@@ -167,3 +167,17 @@ func LocalOf(ctx context.Context) Local {
 	l, _ := ctx.Value(localKey{}).(Local)
 	return l
 }
+
+type valueCheckKey struct{}
+
+// WithValueCheck returns a context in which a GetMulti of a node's own client calls check with the size of each value
+// that arrives. An error of check replaces that value and those that are not yet requested. Calls may be concurrent.
+func WithValueCheck(ctx context.Context, check func(size int) error) context.Context {
+	return context.WithValue(ctx, valueCheckKey{}, check)
+}
+
+// ValueCheckOf returns the function that WithValueCheck has set, or nil.
+func ValueCheckOf(ctx context.Context) func(size int) error {
+	check, _ := ctx.Value(valueCheckKey{}).(func(int) error)
+	return check
+}
