@@ -1,5 +1,5 @@
-// Package browse lists the folders of a keyspace and the history of a key, for kvctl and the page. It uses
-// the scans and watches of package client, and so has the rights and the consistency of these calls.
+// Package browse lists the first keys and the folders of a keyspace, and the history of a key, for kvctl and the frontends.
+// It uses the scans and watches of package client, and so has their permissions and consistency.
 package browse
 
 import (

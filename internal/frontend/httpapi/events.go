@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/frontend/jsonbody"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/store"
 )
@@ -113,11 +113,18 @@ func (s *eventStream) write(c client.Change) {
 	fmt.Fprintf(&s.out, "id: %s\n", s.id)
 	if len(c.Events) == 0 {
 		s.notice = &c
-	} else {
-		s.notice = nil
-		fmt.Fprintf(&s.out, "data: %s", encode(replies.ChangeOf(c, s.mode)))
+		fmt.Fprintln(&s.out)
+		return
 	}
-	s.out.WriteByte('\n')
+	s.notice = nil
+	s.writeData(replies.ChangeOf(c, s.mode))
+}
+
+// writeData adds the data of an event, and ends the event.
+func (s *eventStream) writeData(v any) {
+	fmt.Fprint(&s.out, "data: ")
+	encodeTo(&s.out, v)
+	fmt.Fprintln(&s.out)
 }
 
 // writeProgress adds the last notice as an event with data, because some libraries ignore the ID of any other
@@ -126,35 +133,38 @@ func (s *eventStream) write(c client.Change) {
 func (s *eventStream) writeProgress() {
 	s.lastBeat = time.Now()
 	if s.notice == nil {
-		s.out.WriteString(": keep-alive\n\n")
+		fmt.Fprint(&s.out, ": keep-alive\n\n")
 		return
 	}
-	fmt.Fprintf(&s.out, "id: %s\nevent: progress\ndata: %s\n", s.id, encode(replies.ChangeOf(*s.notice, s.mode)))
+	fmt.Fprintf(&s.out, "id: %s\nevent: progress\n", s.id)
+	s.writeData(replies.ChangeOf(*s.notice, s.mode))
 	s.notice = nil
 }
 
 // writeProblem adds the event that ends a watch, and says when to reconnect.
 func (s *eventStream) writeProblem(err error) {
 	wait := max(retryAfter, store.AsError(err).RetryAfter)
-	fmt.Fprintf(&s.out, "retry: %d\nevent: problem\ndata: %s\n", wait.Milliseconds(), encode(problemOf(statusOf(err), nil, err)))
+	fmt.Fprintf(&s.out, "retry: %d\nevent: problem\n", wait.Milliseconds())
+	s.writeData(problemOf(statusOf(err), nil, err))
 }
 
 // flush sends the events, and reports whether the client has read them. If there is no memory for them, it
 // sends a problem in their place.
 func (s *eventStream) flush() bool {
-	if s.out.Len() == 0 {
+	size := s.out.Size()
+	if size == 0 {
 		return true
 	}
-	held, ok := s.w.Conn.Take(int64(s.out.Len()))
+	held, ok := s.w.Conn.Take(size)
 	defer s.w.Conn.Release(held)
 	if !ok {
-		s.out = bytes.Buffer{}
+		s.out = jsonbody.Buffer{}
 		s.writeProblem(budget.Refused())
 	}
-	_, err := s.w.Write(s.out.Bytes())
+	_, err := s.out.WriteTo(s.w)
 	s.out.Reset()
-	if s.out.Cap() > keptBuffer {
-		s.out = bytes.Buffer{}
+	if size > keptBuffer {
+		s.out = jsonbody.Buffer{}
 	}
 	return err == nil && http.NewResponseController(s.w).Flush() == nil && ok
 }

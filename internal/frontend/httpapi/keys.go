@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/jsonbody"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -67,7 +68,7 @@ func (c *call) represent(r *replies.Reply, item client.Item, raw bool) (any, err
 	case err != nil:
 		return nil, err
 	case len(item.Values) == 1 && !policy.Fields():
-		return verbatim{r, bytesType, item.Value}, nil
+		return verbatim{r, bytesType, jsonbody.BufferOf(item.Value)}, nil
 	case asJSON > 0:
 		return r, nil
 	}

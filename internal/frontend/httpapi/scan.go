@@ -5,15 +5,13 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/browse"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/store"
 )
 
-const (
-	usualPage  = 100     // items of a page without a limit
-	mergedPage = 1 << 20 // bytes of keys and values at which a page of several groups ends
-)
+// usualPage is how many items a page has if the request has no limit.
+const usualPage = 100
 
 // pageJSON is a page of a scan.
 type pageJSON struct {
@@ -101,30 +99,17 @@ func (c *call) merged(q store.Query) (any, error) {
 		out.Count = &count
 		return out, err
 	}
-	limit, size := q.Limit, 0
-	q.Limit++ // to see whether there is more
-	for item, err := range c.keyspace.Scan(c.Context(), q, c.opts...) {
-		if err != nil {
-			return nil, err
-		}
-		if len(out.Items) == limit || size > mergedPage {
-			next := item.Key
-			if q.Reverse {
-				next = out.Items[len(out.Items)-1].Key
-			}
-			out.Next = mergedMark + base64.RawURLEncoding.EncodeToString([]byte(next))
-			break
-		}
-		size += sizeOf(item)
-		out.Items = append(out.Items, replies.ItemOf(replies.Scanned(item), item.Proof.Role, q.KeysOnly))
+	ctx, cancel := c.withTimeout()
+	defer cancel()
+	page, err := browse.FirstPage(ctx, c.client, c.keyspace, q, c.meter, c.opts...)
+	if err != nil {
+		return nil, err
+	}
+	if page.Next != "" {
+		out.Next = mergedMark + base64.RawURLEncoding.EncodeToString([]byte(page.Next))
+	}
+	for _, item := range page.Items {
+		out.Items = append(out.Items, replies.ItemOf(item, page.Role, q.KeysOnly))
 	}
 	return out, nil
-}
-
-func sizeOf(item client.Item) int {
-	size := len(item.Key)
-	for _, v := range item.Values {
-		size += len(v)
-	}
-	return size
 }

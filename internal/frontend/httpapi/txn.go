@@ -2,7 +2,9 @@ package httpapi
 
 import (
 	"fmt"
+	"slices"
 
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/store"
 )
@@ -45,15 +47,24 @@ func (c *call) txn() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.occupy(c.api.requests); err != nil {
-		return nil, err
+	send := func(c *call) (any, error) {
+		if err := c.occupy(c.api.requests); err != nil {
+			return nil, err
+		}
+		result, err := c.keyspace.Txn(c.Context(), t, c.opts...)
+		if err != nil {
+			return nil, err
+		}
+		return replies.TxnOf(t, result), nil
 	}
-	result, err := c.keyspace.Txn(c.Context(), t, c.opts...)
-	if err != nil {
-		return nil, err
+	c.readOnly = !slices.ContainsFunc(t.Then, isWrite) && !slices.ContainsFunc(t.Else, isWrite)
+	if c.readOnly && c.held <= budget.Small { // a read must hold little while it waits for memory
+		return c.fetch(send)
 	}
-	return replies.TxnOf(t, result), nil
+	return send(c)
 }
+
+func isWrite(s store.Step) bool { return s.Op != store.Get }
 
 func (in txnJSON) txn() (t store.Txn, err error) {
 	for i, c := range in.If {

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/frontend/jsonbody"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -74,7 +74,7 @@ type eventStream struct {
 	watches []*client.Watch
 	changes chan changeOrError
 	reached map[uint32]uint64 // cp: the last revision that was sent or skipped, by shard
-	out     bytes.Buffer
+	out     jsonbody.Buffer
 	id      string         // of the last event or notice
 	notice  *client.Change // the last progress notice, until an event with data is sent
 

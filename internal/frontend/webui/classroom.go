@@ -11,6 +11,7 @@ import (
 
 	"rsc.io/qr"
 
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/web"
 )
@@ -100,7 +101,7 @@ func (c *Classroom) Handler() http.Handler {
 	}
 	mux.HandleFunc("GET /question", c.question)
 	mux.HandleFunc("POST /vote", c.vote)
-	return guard(false, nil, c.limit(http.MaxBytesHandler(mux, maxVoteBody)))
+	return guard(false, nil, c.limit(mux))
 }
 
 // limit refuses the requests of a host that sends too many.
@@ -144,7 +145,9 @@ type voteRequest struct {
 // vote counts the vote of a browser, in place of its earlier one.
 func (c *Classroom) vote(w http.ResponseWriter, r *http.Request) {
 	var in voteRequest
-	err := decodeRequest(w, r, &in)
+	t := gateway.TransferOf(w, r)
+	held, err := decodeRequest(t, r, maxVoteBody, &in)
+	defer t.Conn.Release(held)
 	if err == nil {
 		err = c.count(r, in)
 	}

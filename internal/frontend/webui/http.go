@@ -2,7 +2,6 @@ package webui
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,7 +9,9 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/frontend/jsonbody"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
@@ -119,44 +120,66 @@ func post[In any](p *Page, mux *http.ServeMux, name string, do func(*http.Reques
 			writeError(w, http.StatusServiceUnavailable, &store.Error{Code: store.Overloaded, Msg: fmt.Sprintf("%d requests are in progress, which is the limit", maxRequests), Try: "again in a moment"})
 			return
 		}
+		t := gateway.TransferOf(w, r)
 		var in In
-		if err := decodeRequest(w, r, &in); err != nil {
-			writeError(w, statusOf(err), err)
-			return
-		}
-		out, err := do(r, in)
+		out, err := serveCommand(t, r, &in, loadedBytes[name], func() (any, error) { return do(r, in) })
 		if err != nil {
-			writeError(w, statusOf(err), err)
+			writeError(t, statusOf(err), err)
 			return
 		}
-		writeJSON(w, http.StatusOK, out)
+		body := jsonOf(out)
+		held, ok := t.Conn.Take(body.Size())
+		defer t.Conn.Release(held)
+		if !ok { // only reads have large responses
+			writeError(t, http.StatusServiceUnavailable, budget.Refused())
+			return
+		}
+		writeBody(t, http.StatusOK, body)
 	})
 }
 
-// decodeRequest decodes a body that holds exactly one JSON object without unknown fields. It
-// returns a store.Error with the code TooLarge, Unavailable or Invalid.
-func decodeRequest(w http.ResponseWriter, r *http.Request, in any) error {
+// loadedBytes has the memory that a command takes before it begins, if it reads values. That is enough for the largest
+// value of each replica, or of each change.
+var loadedBytes = map[string]int64{
+	"op": store.MaxValue, "keys/edit": store.MaxValue, "key": replicaBytes, "keys/get": replicaBytes, "keys/history": historySize * store.MaxValue,
+}
+
+// replicaBytes is the memory for a value from each replica of the largest group.
+const replicaBytes = 7 * store.MaxValue
+
+// serveCommand decodes the request into in, and calls do. Meanwhile it holds memory for the request, and the loaded bytes.
+func serveCommand(t *gateway.Transfer, r *http.Request, in any, loaded int64, do func() (any, error)) (any, error) {
+	held, err := decodeRequest(t, r, maxBody, in)
+	defer t.Conn.Release(held)
+	if err != nil {
+		return nil, err
+	}
+	if held < loaded {
+		more, ok := t.Conn.Await(r.Context(), loaded-held, defaultTimeout)
+		if !ok {
+			return nil, budget.Refused()
+		}
+		defer t.Conn.Release(more)
+	}
+	return do()
+}
+
+var decoder = jsonbody.NewDecoder(jsonbody.Rules{AllowNull: true, Try: "one JSON object"})
+
+// decodeRequest decodes a body of up to limit bytes: see jsonbody.Decoder. The caller must release the held bytes.
+// The error has the code TooLarge, Overloaded, Unavailable or Invalid.
+func decodeRequest(t *gateway.Transfer, r *http.Request, limit int64, in any) (held int64, err error) {
 	if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != "application/json" {
-		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("unsupported content type %.80q", r.Header.Get("Content-Type")), Try: "application/json"}
+		return 0, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("unsupported content type %.80q", r.Header.Get("Content-Type")), Try: "application/json"}
 	}
-	d := json.NewDecoder(http.MaxBytesReader(w, io.NopCloser(gateway.TransferOf(w, r)), maxBody))
-	d.DisallowUnknownFields()
-	err := d.Decode(in)
-	var large *http.MaxBytesError
-	switch {
-	case errors.As(err, &large):
-		return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the request is larger than %d bytes", large.Limit), Try: "a smaller value"}
-	case errors.Is(err, gateway.ErrSlowBody):
-		return err
-	case err != nil:
-		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the request cannot be read: %.200s", err.Error()), Try: "one JSON object"}
+	body, held, err := t.ReadBody(r, limit, 0)
+	if _, typed := errors.AsType[*store.Error](err); err != nil && !typed {
+		return held, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the request cannot be read: %.200v", err), Try: "the request again"}
 	}
-	if _, err := d.Token(); errors.Is(err, gateway.ErrSlowBody) {
-		return err
-	} else if !errors.Is(err, io.EOF) {
-		return &store.Error{Code: store.Invalid, Msg: "the request has trailing data after its JSON object", Try: "one JSON object"}
+	if err != nil {
+		return held, err
 	}
-	return nil
+	return held, decoder.Decode(body, in)
 }
 
 func statusOf(err error) int {
@@ -192,10 +215,21 @@ func writeError(w http.ResponseWriter, status int, err error) {
 	writeJSON(w, status, map[string]any{"error": failureOf(err)})
 }
 
-func writeJSON(w http.ResponseWriter, status int, v any) {
+func writeJSON(w http.ResponseWriter, status int, v any) { writeBody(w, status, jsonOf(v)) }
+
+func writeBody(w http.ResponseWriter, status int, body *jsonbody.Buffer) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_, _ = w.Write(encode(v)) // the browser has disconnected
+	_, _ = body.WriteTo(w) // the browser has disconnected
+}
+
+// jsonOf returns v as JSON, or null if it cannot be encoded.
+func jsonOf(v any) *jsonbody.Buffer {
+	body := new(jsonbody.Buffer)
+	if body.Encode(v) != nil {
+		return jsonbody.BufferOf([]byte("null"))
+	}
+	return body
 }
 
 // heartbeat is the interval between comments that keep a stream open.

@@ -104,7 +104,7 @@ func TestBadInputIsExplained(t *testing.T) {
 		{`{"incr":null}`, []string{"POST", key}, 400, "null"},
 		{`{"add":["a"]}`, []string{"POST", key}, 400, `the field \"add\" must be a string, not array`},
 		{`{"put_field":{"field":"a"}}`, []string{"POST", key}, 400, `must have \"field\" and \"value\"`},
-		{`{"cas":` + strings.Repeat("[", 1<<20), []string{"POST", key}, 400, "is not JSON"},
+		{`{"cas":` + strings.Repeat("[", 1<<20), []string{"POST", key}, 400, "must be an object, not array"},
 		{`"incr"`, []string{"POST", key}, 400, "must be an object, not string"},
 		{`null`, []string{"POST", txn}, 400, "null"},
 		{`{"then":[{"op":"get","key":"a"},null]}`, []string{"POST", txn}, 400, "null"},

@@ -25,6 +25,7 @@ func (s *Servers) ServePage(ctx context.Context) error {
 		return nil
 	}
 	p := webui.New(webui.Config{Cluster: view{s}, From: s.cfg.Node, Judge: s.cfg.PageJudge, Cannot: s.missingFeatures(), Logins: s.logins, Hosts: s.hosts()})
+	s.web.Memory = s.cfg.Buffers
 	running := stage.Start(ctx, nil, p.Run)
 	defer running.Stop()
 	return s.serveHTTP(ctx, s.web, p.Handler(), "the web UI")
