@@ -49,6 +49,9 @@ func exceedsShare(a *budget.Account, what string) error {
 // maxFrame is how many bytes a bulk string has besides its value.
 const maxFrame = len("$1048576\r\n\r\n")
 
+// bulkSize returns the size of a bulk string with n bytes.
+func bulkSize(n int) int { return len("$\r\n\r\n") + len(strconv.Itoa(n)) + n }
+
 // answer is an encoded answer.
 type answer struct {
 	b     []byte
@@ -75,8 +78,15 @@ func (a *answer) ok()                { a.b = append(a.b, "+OK\r\n"...) }
 func (a *answer) integer(n int64)    { a.number(':', n) }
 func (a *answer) array(length int)   { a.number('*', int64(length)) }
 
+// grow makes room for n more bytes. It doubles a large buffer, which append would copy more often.
+func (a *answer) grow(n int) {
+	if len(a.b)+n > cap(a.b) {
+		a.b = slices.Grow(a.b, max(n, min(len(a.b), maxBytes-len(a.b))))
+	}
+}
+
 func (a *answer) bulk(value []byte) {
-	a.b = slices.Grow(a.b, len(value)+maxFrame)
+	a.grow(len(value) + maxFrame)
 	a.number('$', int64(len(value)))
 	a.b = append(a.b, value...)
 	a.b = append(a.b, '\r', '\n')
@@ -146,6 +156,9 @@ func (a *answer) verbatim(text string) {
 // fail replaces the answer by an error.
 func (a *answer) fail(err error) {
 	a.b = a.b[:0]
+	if cap(a.b) > bulkStep {
+		a.b = nil
+	}
 	a.prefixed('-', oneLine(errorText(err)))
 }
 

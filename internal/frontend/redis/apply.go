@@ -69,7 +69,12 @@ func (k *call) transactAlone(w way, f func(txn.Tx) error) error {
 	if err := k.onlyCP(k.ctx, what, "a cp keyspace, or GET, DEL, and SET with EX or PX"); err != nil {
 		return err
 	}
-	return k.transact(txn.Job{Keys: k.keysOf(k.args).texts(0), Reads: w.reads(), Func: f})
+	return k.transact(txn.Job{Keys: appendKeys(nil, k.keysOf(k.args)), Reads: w.reads(), Func: f})
+}
+
+// appendKeys appends keys to those that a job is expected to use, up to as many as a transaction may have.
+func appendKeys(expected []string, keys arguments) []string {
+	return append(expected, keys[:min(len(keys), store.MaxTxnSteps-len(expected))].texts(0)...)
 }
 
 // transact runs a job in the keyspace and the session of the call. Each run of its function begins with an
@@ -89,7 +94,7 @@ func (k *call) transact(job txn.Job) error {
 
 // within returns a command that is a part of the same transaction.
 func (op *operation) within(c *command, args arguments) *operation {
-	return &operation{server: op.server, command: c, ctx: op.ctx, args: args, target: op.target}
+	return &operation{server: op.server, command: c, ctx: op.ctx, args: args, target: op.target, memory: op.memory}
 }
 
 // applyWithin runs a command as a part of the same transaction, and adds its answer to out.
@@ -97,10 +102,19 @@ func (op *operation) applyWithin(tx txn.Tx, c *command, args arguments, out *ans
 	inner := op.within(c, args)
 	inner.out = *out
 	err := inner.applyTo(tx)
-	if *out = inner.out; err == nil && len(out.b) > maxBytes {
+	*out = inner.out
+	if err != nil {
+		return err
+	}
+	return inner.checkAnswer()
+}
+
+// checkAnswer charges the answer so far. It returns an error if that is too large, or if there is no memory for it.
+func (op *operation) checkAnswer() error {
+	if len(op.out.b) > maxBytes {
 		return errLargeAnswer
 	}
-	return err
+	return op.memory.Grow(int64(cap(op.out.b)))
 }
 
 var errLargeAnswer = &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the reply has more than %d bytes", maxBytes), Try: "fewer keys"}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/decimal"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -50,8 +51,9 @@ func (args arguments) delta() (n int64, err error) {
 	return -n, nil
 }
 
-// pairs returns the steps of MSET or MSETNX: one for each key, with the last of its values.
-func (args arguments) pairs() ([]store.Step, error) {
+// pairs returns the steps of MSET or MSETNX: one for each key, with the last of its values. It returns TooLarge
+// for more than limit keys.
+func (args arguments) pairs(limit int) ([]store.Step, error) {
 	if len(args)%2 == 0 {
 		return nil, wrongArity(args.name())
 	}
@@ -61,6 +63,9 @@ func (args arguments) pairs() ([]store.Step, error) {
 		key := string(args[i])
 		if _, known := at[key]; !known {
 			at[key], steps = len(steps), append(steps, store.Step{Op: store.Put, Key: key})
+		}
+		if len(steps) > limit {
+			return nil, txn.ErrTooManyKeys
 		}
 		steps[at[key]].Value = args[i+1]
 	}

@@ -8,20 +8,21 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/glob"
 )
 
 // describe is COMMAND.
 func (k *call) describe() error {
 	known := k.server.commands
 	if len(k.args) == 1 {
-		k.describeAll(slices.Sorted(maps.Keys(known)))
-		return nil
+		return k.describeAll(slices.Sorted(maps.Keys(known)))
 	}
 	switch strings.ToUpper(string(k.args[1])) {
 	case "COUNT":
 		k.out.integer(int64(len(known)))
 	case "INFO":
-		k.describeAll(k.args.texts(2))
+		return k.describeAll(k.args.texts(2))
 	case "DOCS": // redis-cli shows hints from it
 		k.out.dictionary(0)
 	case "GETKEYS":
@@ -54,9 +55,12 @@ func (k *call) describeKeys(args arguments) error {
 	return nil
 }
 
-func (k *call) describeAll(names []string) {
+func (k *call) describeAll(names []string) error {
 	k.out.array(len(names))
 	for _, name := range names {
+		if err := k.checkAnswer(); err != nil {
+			return err
+		}
 		c := k.server.commands[strings.ToLower(name)]
 		if c == nil {
 			k.out.null()
@@ -78,6 +82,7 @@ func (k *call) describeAll(names []string) {
 			k.out.set(0)
 		}
 	}
+	return nil
 }
 
 // config is CONFIG GET of the settings that clients ask for.
@@ -87,7 +92,10 @@ func (k *call) config() error {
 	}
 	var found [][2]string
 	for _, setting := range [][2]string{{"appendonly", "yes"}, {"save", ""}} {
-		if slices.ContainsFunc(k.args[2:], func(pattern []byte) bool { return matches(bytes.ToLower(pattern), []byte(setting[0])) }) {
+		matches := func(pattern []byte) bool {
+			return glob.Compile(bytes.ToLower(pattern), len(setting[0])).Match(setting[0])
+		}
+		if slices.ContainsFunc(k.args[2:], matches) {
 			found = append(found, setting)
 		}
 	}
@@ -146,7 +154,7 @@ func (k *call) keyspaceSection(all bool) (string, error) {
 	if err := k.needKeyspace(); err != nil {
 		return "", err
 	}
-	c, complete, err := k.takeCensus(k.ctx, all)
+	c, complete, err := k.takeCensus(all)
 	if !complete || c.keys == 0 {
 		return "", err
 	}

@@ -60,11 +60,11 @@ func (op *operation) eval() error {
 	if errors.Is(err, store.Overloaded) && memory.Outgrown() {
 		return exceedsShare(memory, "script")
 	}
-	op.out.b = append(op.out.b, result...)
-	if len(op.out.b) > maxBytes {
-		return errLargeAnswer
+	if err != nil {
+		return err
 	}
-	return err
+	op.out.b = append(op.out.b, result...)
+	return op.checkAnswer()
 }
 
 // scriptCommand runs a command for a script. An error that Redis has too is an answer, which the script can

@@ -1,12 +1,12 @@
 package redis
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/batch"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -19,8 +19,9 @@ func (op *operation) eachKey(kind store.Op, use func(store.StepResult)) error {
 		if err != nil {
 			return err
 		}
-		if use(r); len(op.out.b) > maxBytes {
-			return errLargeAnswer
+		use(r)
+		if err := op.checkAnswer(); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -42,47 +43,35 @@ func (op *operation) mget() error {
 	return op.eachKey(store.Get, func(r store.StepResult) { op.out.valueOr(r.Found, r.Value) })
 }
 
-// eachItem reads the keys of the command, of which some at a time, and calls use with the items in the
-// order of the keys. It ends at the first error.
-func (k *call) eachItem(some int, use func(client.Item) error) error {
-	for keys := range slices.Chunk(k.args.texts(1), some) {
-		got, err := k.keyspace.GetMulti(k.ctx, keys, k.reads...)
-		if err != nil {
-			return err
+// eachItem reads the keys of the command, and calls use with the items in the order of the keys. It ends at the first
+// error. drops is set if use keeps no values.
+func (k *call) eachItem(drops bool, use func(client.Item)) error {
+	size := int64(0)
+	r := batch.Reader{Keyspace: k.keyspace, Options: k.reads, Memory: k.memory, Drops: drops}
+	err := r.Read(k.ctx, k.args.texts(1), func(g client.Got) error {
+		if g.Err != nil {
+			return g.Err
 		}
-		size := int64(0)
-		for _, g := range got {
-			if err := cmp.Or(g.Err, use(g.Item)); err != nil {
-				return err
-			}
-			k.noteRead(g.Key, g.Item)
-			size += sizeOf(g.Item)
-		}
-		k.conn.values.note(size)
-	}
-	return nil
+		use(g.Item)
+		k.noteRead(g.Key, g.Item)
+		size += sizeOf(g.Item)
+		return nil
+	})
+	k.conn.values.note(size)
+	return err
 }
 
 func (k *call) mgetAlone() error {
-	size := 0
 	k.out.array(len(k.args) - 1)
-	return k.eachItem(client.MaxBatch, func(item client.Item) error {
-		if size += len(item.Value); size > maxBytes {
-			return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the values have more than %d bytes", maxBytes), Try: "fewer keys"}
-		}
+	return k.eachItem(false, func(item client.Item) {
 		value, err := k.valueOf(item)
 		k.out.valueOr(item.Found && err == nil, value) // null, as Redis does for a key of another type
-		return nil
 	})
 }
 
-// existsAlone reads no more keys at a time than a batch has room for if all values are large.
 func (k *call) existsAlone() error {
 	found := int64(0)
-	err := k.eachItem(client.MaxBatchBytes/store.MaxValue, func(item client.Item) error {
-		found += oneIf(item.Found)
-		return nil
-	})
+	err := k.eachItem(true, func(item client.Item) { found += oneIf(item.Found) })
 	k.out.integer(found)
 	return err
 }
@@ -93,20 +82,23 @@ func (k *call) delAlone() error {
 		return k.applyTo(direct{call: k})
 	}
 	slices.Sort(keys)
-	commands := make([]store.Command, 0, len(keys))
-	for _, key := range slices.Compact(keys) {
-		commands = append(commands, store.Command{Op: store.Delete, Key: key})
-	}
-	found, err := k.writeMany(commands)
+	keys = slices.Compact(keys)
+	found, err := k.writeMany(len(keys), func(i int) store.Command { return store.Command{Op: store.Delete, Key: keys[i]} })
 	k.out.integer(found)
 	return err
 }
 
-// writeMany writes several keys, and returns how many existed. If only some were written, the error is
-// Unknown.
-func (k *call) writeMany(commands []store.Command) (found int64, err error) {
+// writeMany writes n keys with the commands that command returns, and returns how many existed. If only some were
+// written, the error is Unknown.
+func (k *call) writeMany(n int, command func(i int) store.Command) (found int64, err error) {
+	size, release := batch.Size(k.conn.memory, n)
+	defer release()
 	written := 0
-	for some := range slices.Chunk(commands, client.MaxBatch) {
+	for first := 0; first < n; first += size {
+		some := make([]store.Command, min(size, n-first))
+		for i := range some {
+			some[i] = command(first + i)
+		}
 		done, failed := k.keyspace.Batch(k.ctx, some, k.writes...)
 		for i, d := range done {
 			if k.policy == store.Siblings && errors.Is(d.Err, store.Conflict) {
@@ -128,20 +120,20 @@ func (k *call) writeMany(commands []store.Command) (found int64, err error) {
 		}
 	}
 	if err != nil && written > 0 {
-		err = &store.Error{Code: store.Unknown, Msg: fmt.Sprintf("%d of %d keys were written, and then %s", written, len(commands), store.AsError(err).Why()), Cause: err, Try: "the command again"}
+		err = &store.Error{Code: store.Unknown, Msg: fmt.Sprintf("%d of %d keys were written, and then %s", written, n, store.AsError(err).Why()), Cause: err, Try: "the command again"}
 	}
 	return found, err
 }
 
-// checkPairs returns the way of MSET or MSETNX, and an error if a key has no value.
+// checkPairs returns the way of MSET or MSETNX, and an error if a key has no value, or there are too many keys.
 func (op *operation) checkPairs() (way, error) {
-	_, err := op.args.pairs()
+	_, err := op.args.pairs(store.MaxTxnSteps)
 	return op.way, err
 }
 
 // mset sets all keys at one revision.
 func (op *operation) mset() error {
-	puts, err := op.args.pairs()
+	puts, err := op.args.pairs(store.MaxTxnSteps)
 	if err == nil {
 		err = op.doAll(puts)
 	}
@@ -160,21 +152,20 @@ func (op *operation) doAll(steps []store.Step) error {
 
 // msetAlone is mset on cp. On ap it sets each key by itself.
 func (k *call) msetAlone() error {
-	puts, err := k.args.pairs()
-	if err != nil || k.policy == 0 {
+	if k.policy == 0 {
 		return k.applyAlone()
 	}
-	commands := make([]store.Command, 0, len(puts))
-	for _, s := range puts {
-		commands = append(commands, store.Command{Op: store.Put, Key: s.Key, Value: s.Value})
+	puts, err := k.args.pairs(maxArguments)
+	if err != nil {
+		return err
 	}
-	_, err = k.writeMany(commands)
+	_, err = k.writeMany(len(puts), func(i int) store.Command { return store.Command{Op: store.Put, Key: puts[i].Key, Value: puts[i].Value} })
 	k.out.ok()
 	return err
 }
 
 func (op *operation) msetNX() error {
-	puts, err := op.args.pairs()
+	puts, err := op.args.pairs(store.MaxTxnSteps)
 	if err != nil {
 		return err
 	}

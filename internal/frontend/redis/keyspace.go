@@ -1,72 +1,71 @@
 package redis
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"slices"
+	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/browse"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/glob"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
 	"github.com/dialkv/dialkv/internal/protocol"
-	"github.com/dialkv/dialkv/internal/protocol/token"
-	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/store"
 )
 
-// pageReaders is how many groups firstItems asks at a time.
-const pageReaders = 16
+const (
+	// scanPageBytes is the size of the pages in which a command reads a whole range.
+	scanPageBytes = 64 << 10
+	// scanBytes is the memory of the two pages of a group, if their values are small.
+	scanBytes = 512 << 10
+)
 
-// firstItems returns up to q.Limit items from the beginning of a range, and the key at which the rest begins,
-// or "". Unlike a scan, it leaves no view open at the replicas, which keep only a few.
-func (t *target) firstItems(ctx context.Context, q store.Query, opts ...client.Option) (items []store.Item, next string, err error) {
-	topology, err := t.cluster.Topology(ctx)
-	if err != nil {
-		return nil, "", err
-	}
-	ks, _ := topology.Keyspace(t.keyspace.Name()) // if the keyspace is gone, the read says so
-	shards := ks.Shards(q.Prefix)
-	found, rest := make([][]store.Item, len(shards)), make([]string, len(shards))
-	var readers errgroup.Group
-	readers.SetLimit(pageReaders)
-	for i, s := range shards {
-		readers.Go(func() (err error) {
-			found[i], rest[i], err = t.firstPage(protocol.WithKeyspaceID(ctx, ks.Name, ks.ID), q, append(slices.Clip(opts), client.InGroup(s)))
-			return err
-		})
-	}
-	if err := readers.Wait(); errors.Is(err, store.KeyspaceMigrated) {
-		return t.firstItems(ctx, q, opts...)
-	} else if err != nil {
-		return nil, "", err
-	}
-	for _, key := range rest {
-		next = cmp.Or(min(next, key), next, key)
-	}
-	items = slices.DeleteFunc(slices.Concat(found...), func(item store.Item) bool { return next != "" && item.Key >= next })
-	slices.SortFunc(items, func(a, b store.Item) int { return cmp.Compare(a.Key, b.Key) })
-	if len(items) > q.Limit {
-		return items[:q.Limit], items[q.Limit].Key, nil
-	}
-	return items, next, nil
+// firstPage returns up to q.Limit items from the beginning of a range.
+func (op *operation) firstPage(q store.Query, opts ...client.Option) (browse.Page, error) {
+	return browse.FirstPage(op.ctx, op.cluster, op.keyspace, q, op.memory, opts...)
 }
 
-// firstPage is firstItems for one group.
-func (t *target) firstPage(ctx context.Context, q store.Query, opts []client.Option) (items []store.Item, next string, err error) {
-	page, err := t.keyspace.Read(ctx, q, opts...)
-	if err != nil || page.Next == "" {
-		return page.Items, "", err
-	}
-	at, err := token.ParsePage(page.Next)
+// scanGroups calls use with the items of a range, one at a time, until that returns an error. The items of different
+// groups have no order, so it needs the pages of only a few groups at a time.
+func (op *operation) scanGroups(q store.Query, opts []client.Option, use func(client.Item) error) error {
+	topology, err := op.cluster.Topology(op.ctx)
 	if err != nil {
-		return nil, "", err
+		return err
 	}
-	release, _ := scan.HoldQuery(q, page.Next, store.HoldRelease)
-	_, _ = t.keyspace.Read(ctx, release, opts...) // otherwise the view expires
-	return page.Items, at.Key, nil
+	ks, _ := topology.Keyspace(op.keyspace.Name()) // if the keyspace is gone, the scan says so
+	shards := ks.Shards(q.Prefix)
+	width, release := op.memory.Account.Parallel(min(len(shards), browse.MaxReaders), 1, scanBytes)
+	defer release()
+	readers, ctx := errgroup.WithContext(protocol.WithKeyspaceID(op.ctx, ks.Name, ks.ID))
+	readers.SetLimit(max(width, 1))
+	q.PageBytes = scanPageBytes
+	var mu sync.Mutex
+	visit := func(item client.Item) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if err := op.memory.Grow(2 * int64(width) * sizeOf(item)); err != nil { // a page has at least one item
+			return err
+		}
+		return use(item)
+	}
+	for _, s := range shards {
+		readers.Go(func() error {
+			for item, err := range op.keyspace.Scan(ctx, q, append(slices.Clip(opts), client.InGroup(s))...) {
+				if err == nil {
+					err = visit(item)
+				}
+				if err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return readers.Wait()
 }
 
 func (k *call) dbSize() error {
@@ -86,32 +85,39 @@ func (op *operation) keys() error {
 // listKeys answers with the keys that match the pattern. written has the uncommitted keys of the transaction, and
 // whether each exists.
 func (op *operation) listKeys(written map[string]bool, opts ...client.Option) error {
-	var found answer
-	n := 0
-	add := func(key string) {
-		if matches(op.args[1], []byte(key)) {
-			found.text(key)
-			n++
+	const stringBytes = 16
+	pattern := glob.Compile(op.args[1], store.MaxKey)
+	var found []string
+	size := 0
+	q := store.Query{Prefix: literalPrefix(op.args[1]), KeysOnly: true}
+	err := op.scanGroups(q, opts, func(item client.Item) error {
+		if _, known := written[item.Key]; known || !pattern.Match(item.Key) {
+			return nil
 		}
-	}
-	for item, err := range op.keyspace.Scan(op.ctx, store.Query{Prefix: literalPrefix(op.args[1]), KeysOnly: true}, opts...) {
-		if err != nil {
-			return err
-		}
-		if _, known := written[item.Key]; !known {
-			add(item.Key)
-		}
-		if len(found.b) > maxBytes {
+		found = append(found, strings.Clone(item.Key)) // it shares its memory with other keys
+		size += bulkSize(len(item.Key))
+		if size > maxBytes {
 			return &store.Error{Code: store.TooLarge, Msg: errLargeAnswer.Msg, Try: "SCAN"}
 		}
+		return op.memory.Grow(int64(size + stringBytes*cap(found)))
+	})
+	if errors.Is(err, store.KeyspaceMigrated) {
+		return op.listKeys(written, opts...)
 	}
+	if err != nil {
+		return err
+	}
+	slices.Sort(found)
 	for key, exists := range written {
-		if exists {
-			add(key)
+		if exists && pattern.Match(key) {
+			found = append(found, key)
 		}
 	}
-	op.out.array(n)
-	op.out.b = append(op.out.b, found.b...)
+	op.out.array(len(found))
+	op.out.grow(size)
+	for _, key := range found {
+		op.out.text(key)
+	}
 	return nil
 }
 
@@ -121,7 +127,7 @@ func (k *call) flushDB() error {
 		return errSyntax
 	}
 	deleted := 0
-	err := k.eachInitial(k.ctx, func(initial string) error {
+	err := k.eachInitial(func(initial string) error {
 		r, err := k.keyspace.DeletePrefix(k.ctx, initial, k.writes...)
 		deleted += r.Deleted
 		return err
@@ -134,7 +140,7 @@ func (k *call) flushDB() error {
 }
 
 // eachInitial calls use with each character with which a key begins.
-func (t *target) eachInitial(ctx context.Context, use func(string) error) error {
+func (op *operation) eachInitial(use func(string) error) error {
 	for from := rune(0); from <= utf8.MaxRune; {
 		for !utf8.ValidRune(from) {
 			from++
@@ -143,14 +149,11 @@ func (t *target) eachInitial(ctx context.Context, use func(string) error) error 
 		if from > 0 {
 			q.Key = string(from)
 		}
-		items, next, err := t.firstItems(ctx, q, client.In(t.session))
-		if len(items) > 0 {
-			next = items[0].Key
-		}
-		if err != nil || next == "" {
+		page, err := op.firstPage(q, client.In(op.session))
+		if err != nil || len(page.Items) == 0 {
 			return txn.AsRead(err)
 		}
-		initial, _ := utf8.DecodeRuneInString(next)
+		initial, _ := utf8.DecodeRuneInString(page.Items[0].Key)
 		if err := use(string(initial)); err != nil {
 			return err
 		}
@@ -169,22 +172,23 @@ func (c *census) add(expires bool) {
 
 // takeCensus counts the keys at the nearest replicas. Unless all is set, it gives up after one page, and
 // reports whether it has counted all keys.
-func (t *target) takeCensus(ctx context.Context, all bool) (c census, complete bool, err error) {
-	q := store.Query{KeysOnly: t.policy == 0} // on ap only values show their TTLs
-	opts := []client.Option{client.In(t.session), client.At(client.Eventual)}
+func (op *operation) takeCensus(all bool) (c census, complete bool, err error) {
+	q := store.Query{KeysOnly: op.policy == 0} // on ap only values show their TTLs
+	opts := []client.Option{client.In(op.session), client.At(client.Eventual)}
 	if !all {
 		q.Limit = store.MaxPage
-		items, next, err := t.firstItems(ctx, q, opts...)
-		for _, item := range items {
+		page, err := op.firstPage(q, opts...)
+		for _, item := range page.Items {
 			c.add(item.Lease != 0 || item.Remaining != nil)
 		}
-		return c, err == nil && next == "", err
+		return c, err == nil && page.Next == "", err
 	}
-	for item, err := range t.keyspace.Scan(ctx, q, opts...) {
-		if err != nil {
-			return c, false, err
-		}
+	err = op.scanGroups(q, opts, func(item client.Item) error {
 		c.add(item.Lease != 0 || item.Remaining != nil)
+		return nil
+	})
+	if errors.Is(err, store.KeyspaceMigrated) {
+		return op.takeCensus(all)
 	}
-	return c, true, nil
+	return c, err == nil, err
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
@@ -14,6 +15,12 @@ import (
 
 // maxQueued is how many commands a transaction may have.
 const maxQueued = 1 << 14
+
+// maxExecTime is how long the commands of a transaction may take in all, like those of a script.
+const maxExecTime = 6 * time.Second
+
+// watchBytes is the memory of a watched key besides its name.
+const watchBytes = 128
 
 // transaction holds the commands since MULTI.
 type transaction struct {
@@ -64,7 +71,26 @@ func (k *call) endTransaction() {
 	if k.conn.txn != nil {
 		k.reserved += k.conn.txn.held()
 	}
-	k.conn.txn, k.conn.watch = nil, nil
+	k.conn.txn = nil
+	k.endWatch()
+}
+
+// endWatch drops the watched keys. The call holds their memory until it is answered.
+func (k *call) endWatch() {
+	k.reserved += max(0, k.conn.watchSize-bulkStep)
+	k.conn.watch, k.conn.watchSize = nil, 0
+}
+
+// chargeWatch takes the memory for another watched key.
+func (k *call) chargeWatch(key string) error {
+	c := k.conn
+	size := c.watchSize + int64(len(key)) + watchBytes
+	held := max(0, c.watchSize-bulkStep)
+	if more := size - bulkStep - held; more > 0 && !c.memory.Take(more) {
+		return noMemory(c.memory, "transaction", held+k.reserved, more)
+	}
+	c.watchSize = size
+	return nil
 }
 
 func (k *call) multi() error {
@@ -101,6 +127,9 @@ func (k *call) watchKeys() error {
 			continue
 		}
 		item, err := k.keyspace.Get(k.ctx, key, client.In(k.session), client.At(client.Strong))
+		if err == nil {
+			err = k.chargeWatch(key)
+		}
 		if err != nil {
 			return err
 		}
@@ -123,7 +152,7 @@ func (k *call) noteRead(key string, item client.Item) {
 }
 
 func (k *call) unwatch() error {
-	k.conn.watch = nil
+	k.endWatch()
 	k.out.ok()
 	return nil
 }
@@ -141,7 +170,7 @@ func (k *call) exec() error {
 	job := txn.Job{Func: func(tx txn.Tx) error { return k.applyQueued(tx, t.commands) }}
 	keyed := len(watched) > 0
 	for _, c := range t.commands {
-		keyed, job.Keys = keyed || c.keyed, append(job.Keys, c.keysOf(c.args).texts(0)...)
+		keyed, job.Keys = keyed || c.keyed, appendKeys(job.Keys, c.keysOf(c.args))
 	}
 	if !keyed {
 		return k.applyQueued(nil, t.commands)
@@ -189,7 +218,11 @@ func (op *operation) needsOverlay(c queued) bool {
 
 func (op *operation) applyQueued(tx txn.Tx, commands []queued) error {
 	op.out.array(len(commands))
+	began := time.Now()
 	for _, c := range commands {
+		if time.Since(began) > maxExecTime {
+			return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the commands of the transaction took more than %v", maxExecTime), Try: "several transactions"}
+		}
 		if err := op.applyWithin(tx, c.command, c.args, &op.out); err != nil {
 			return err
 		}

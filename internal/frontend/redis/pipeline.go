@@ -76,6 +76,7 @@ func (k *call) runPipelined() {
 	k.lacks = k.reserveExpected()
 	if k.lacks == 0 {
 		k.run()
+		k.conn.memory.Release(k.meter.Finish()) // pipelined commands have no large answer that the meter would cover
 		k.lacks = k.reserveAnswer()
 	}
 	if k.lacks > 0 {

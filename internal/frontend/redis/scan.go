@@ -9,6 +9,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/glob"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -68,13 +69,13 @@ func (c *cursors) find(id uint64, keyspace string) (place, error) {
 
 // scanOptions are the options of a SCAN.
 type scanOptions struct {
-	pattern  []byte // nil: every key
+	pattern  []byte
 	count    int
 	typeName string // "": any
 }
 
 func parseScan(args arguments) (o scanOptions, err error) {
-	o.count = defaultLooked
+	o.count, o.pattern = defaultLooked, []byte("*")
 	for ; len(args) > 0; args = args[2:] {
 		if len(args) == 1 {
 			return o, errSyntax
@@ -113,16 +114,17 @@ func (k *call) scan() error {
 	if err != nil {
 		return err
 	}
-	items, rest, err := k.firstItems(k.ctx, store.Query{Key: at.from, Prefix: literalPrefix(o.pattern), KeysOnly: true, Limit: o.count}, k.reads...)
+	page, err := k.firstPage(store.Query{Key: at.from, Prefix: literalPrefix(o.pattern), KeysOnly: true, Limit: o.count}, k.reads...)
 	if err != nil {
 		return err
 	}
 	next := uint64(0)
-	if rest != "" {
-		next = k.server.cursors.add(place{k.keyspace.Name(), rest})
+	if page.Next != "" {
+		next = k.server.cursors.add(place{k.keyspace.Name(), page.Next})
 	}
-	found := slices.DeleteFunc(items, func(item store.Item) bool {
-		return o.typeName != "" && o.typeName != k.typeName() || o.pattern != nil && !matches(o.pattern, []byte(item.Key))
+	pattern := glob.Compile(o.pattern, store.MaxKey)
+	found := slices.DeleteFunc(page.Items, func(item store.Item) bool {
+		return (o.typeName != "" && o.typeName != k.typeName()) || !pattern.Match(item.Key)
 	})
 	k.out.array(2)
 	k.out.text(strconv.FormatUint(next, 10))
@@ -142,64 +144,4 @@ func literalPrefix(pattern []byte) string {
 		pattern = pattern[:len(pattern)-1]
 	}
 	return string(pattern)
-}
-
-// matches reports whether a key matches a pattern of Redis: * is any text, ? any byte, and [a-c] or [^a-c]
-// one of some bytes.
-func matches(pattern, key []byte) bool {
-	star, rest := -1, 0 // the last * and what it has not covered
-	p, i := 0, 0
-	for i < len(key) {
-		if p < len(pattern) && pattern[p] == '*' {
-			star, rest = p, i
-			p++
-			continue
-		}
-		if size, ok := matchByte(pattern[p:], key[i]); ok {
-			p, i = p+size, i+1
-			continue
-		}
-		if star < 0 {
-			return false
-		}
-		rest++
-		p, i = star+1, rest
-	}
-	return len(bytes.Trim(pattern[p:], "*")) == 0
-}
-
-// matchByte reports whether a byte matches the beginning of a pattern, and how long that is.
-func matchByte(pattern []byte, b byte) (size int, ok bool) {
-	switch {
-	case len(pattern) == 0:
-		return 0, false
-	case pattern[0] == '?':
-		return 1, true
-	case pattern[0] == '[':
-		return matchClass(pattern, b)
-	case pattern[0] == '\\' && len(pattern) > 1:
-		return 2, pattern[1] == b
-	}
-	return 1, pattern[0] == b
-}
-
-func matchClass(pattern []byte, b byte) (size int, ok bool) {
-	i := 1
-	not := len(pattern) > 1 && pattern[1] == '^'
-	if not {
-		i++
-	}
-	for ; i < len(pattern) && pattern[i] != ']'; i++ {
-		escaped := pattern[i] == '\\' && i+1 < len(pattern)
-		if escaped {
-			i++
-		}
-		low, high := pattern[i], pattern[i]
-		if !escaped && i+2 < len(pattern) && pattern[i+1] == '-' {
-			high = pattern[i+2]
-			i += 2
-		}
-		ok = ok || min(low, high) <= b && b <= max(low, high)
-	}
-	return min(i+1, len(pattern)), ok != not
 }

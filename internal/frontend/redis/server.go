@@ -93,7 +93,7 @@ func NewServer(cfg Config) *Server {
 		cfg.Clock = time.Now
 	}
 	s := &Server{cfg: cfg, commands: commands, runner: script.NewRunner(), open: make(map[*conn]struct{})}
-	s.queues.RoundTrip = cfg.Scripts.RoundTrip
+	s.queues.RoundTrip, s.queues.Memory = cfg.Scripts.RoundTrip, cfg.Memory
 	return s
 }
 

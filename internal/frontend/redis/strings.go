@@ -192,7 +192,7 @@ func (op *operation) update(change func(txn.Key) ([]byte, error)) (value []byte,
 }
 
 func (op *operation) appendValue() error {
-	value, err := op.update(func(key txn.Key) ([]byte, error) { return slices.Concat(key.Value, op.args[2]), nil })
+	value, err := op.update(func(key txn.Key) ([]byte, error) { return append(key.Value, op.args[2]...), nil })
 	op.out.integer(int64(len(value)))
 	return err
 }

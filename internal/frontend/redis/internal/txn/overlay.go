@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/decimal"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/batch"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -18,6 +20,8 @@ const (
 	uncommitted = math.MaxUint64
 	// maxSnapshot is how many bytes of values a failed check may return.
 	maxSnapshot = 64 << 10
+	// entryBytes is the memory of an entry, and of its part in the commit.
+	entryBytes = 1 << 10
 )
 
 // overlay is a Tx that reads keys from the group, and keeps writes in memory. Several jobs may run on it,
@@ -27,11 +31,14 @@ type overlay struct {
 	keyspace *client.Keyspace
 	session  *client.Session
 	deadline time.Time // for reading further keys
+	memory   *budget.Meter
 
-	entries map[string]*entry
-	order   []*entry
-	bytes   int              // of the values that were read
-	undo    map[*entry]state // before the current job
+	entries  map[string]*entry
+	order    []*entry
+	keyBytes int              // of the entries and their keys
+	bytes    int              // of the values that were read
+	written  int              // the same for those that finished jobs have set
+	undo     map[*entry]state // before the current job
 	// isSnapshot reports that all keys were read at one revision. Their leases are not known then.
 	isSnapshot bool
 }
@@ -56,8 +63,11 @@ type state struct {
 	ttl              time.Duration
 }
 
-func newOverlay(ctx context.Context, j Job, deadline time.Time) *overlay {
-	return &overlay{ctx: ctx, keyspace: j.Keyspace, session: j.Session, deadline: deadline, entries: make(map[string]*entry), undo: make(map[*entry]state)}
+func newOverlay(ctx context.Context, j Job, deadline time.Time, memory *budget.Meter) *overlay {
+	return &overlay{
+		ctx: ctx, keyspace: j.Keyspace, session: j.Session, deadline: deadline, memory: memory,
+		entries: make(map[string]*entry), undo: make(map[*entry]state),
+	}
 }
 
 // run runs a job, and reports whether it has written. After an error its writes are undone.
@@ -73,12 +83,24 @@ func (o *overlay) run(j Job) (wrote bool, err error) {
 		o.entry(key).watch = &watch
 	}
 	clear(o.undo)
-	if err = j.Func(o); err != nil {
+	err = j.Func(o)
+	written := o.WrittenBytes()
+	if err == nil {
+		err = o.charge(written)
+	}
+	if err != nil {
 		for e, before := range o.undo {
 			e.state = before
 		}
+		return false, err
 	}
-	return err == nil && len(o.undo) > 0, err
+	o.written += written
+	return len(o.undo) > 0, nil
+}
+
+// charge takes memory for the content of the overlay, and n more bytes.
+func (o *overlay) charge(n int) error {
+	return o.memory.Grow(int64(o.keyBytes + o.bytes + o.written + n))
 }
 
 func (o *overlay) Written() map[string]bool {
@@ -103,6 +125,7 @@ func (o *overlay) entry(key string) *entry {
 	if e == nil {
 		e = &entry{key: key}
 		o.entries[key], o.order = e, append(o.order, e)
+		o.keyBytes += entryBytes + len(key)
 	}
 	return e
 }
@@ -115,10 +138,14 @@ func (o *overlay) prefetch(keys []string) {
 		_ = o.load(o.entry(keys[0]))
 		return
 	}
-	got, _ := o.keyspace.GetMulti(o.ctx, keys[:min(len(keys), client.MaxBatch)], client.In(o.session), client.At(client.Strong))
-	for _, g := range got {
+	r := batch.Reader{Keyspace: o.keyspace, Options: []client.Option{client.In(o.session), client.At(client.Strong)}, Memory: o.memory}
+	_ = r.Read(o.ctx, keys[:min(len(keys), store.MaxTxnSteps)], func(g client.Got) error { // load reads the remaining keys
+		if errors.Is(g.Err, store.TooLarge) {
+			return g.Err
+		}
 		o.store(o.entry(g.Key), g.Item, g.Err)
-	}
+		return nil
+	})
 }
 
 func (o *overlay) load(e *entry) error {
@@ -132,6 +159,12 @@ func (o *overlay) load(e *entry) error {
 	}
 	o.isSnapshot = false
 	item, err := o.keyspace.Get(o.ctx, e.key, client.In(o.session), client.At(client.Strong))
+	if err == nil {
+		err = o.charge(len(item.Value))
+	}
+	if err != nil {
+		item = client.Item{}
+	}
 	o.store(e, item, err)
 	return e.err
 }
@@ -143,6 +176,7 @@ func (o *overlay) store(e *entry, item client.Item, err error) {
 	if item.Lease != 0 && item.Remaining == nil {
 		item.Remaining = []time.Duration{UnknownTTL}
 	}
+	item.Value = slices.Clip(item.Value) // see Key.Value
 	e.loaded, e.stored, e.err = true, item, AsRead(err)
 	o.bytes += len(item.Value)
 }
@@ -165,7 +199,7 @@ func (o *overlay) use(key string, value bool) (*entry, error) {
 
 func (o *overlay) checkRoom(key string) error {
 	if len(o.entries) >= store.MaxTxnSteps && o.entries[key] == nil {
-		return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the transaction has more than %d keys", store.MaxTxnSteps), Try: "several transactions"}
+		return ErrTooManyKeys
 	}
 	return nil
 }
@@ -316,7 +350,7 @@ func (e *entry) step() store.Step {
 }
 
 func (o *overlay) snapshotOf(reads []store.Step, results []store.StepResult) *overlay {
-	s := newOverlay(o.ctx, Job{Keyspace: o.keyspace, Session: o.session}, o.deadline)
+	s := newOverlay(o.ctx, Job{Keyspace: o.keyspace, Session: o.session}, o.deadline, o.memory)
 	for i, r := range results {
 		if o.entries[reads[i].Key].stored.Lease != 0 && r.Found && r.Remaining == 0 {
 			return nil // the leader may be of a release that does not report the time

@@ -2,6 +2,8 @@ package txn
 
 import (
 	"context"
+	"errors"
+	"slices"
 
 	"github.com/dialkv/dialkv/store"
 )
@@ -16,7 +18,9 @@ type plan struct {
 
 func (p *plan) Do(s store.Step) (store.StepResult, error) {
 	if p.results == nil {
-		p.steps = append(p.steps, s)
+		if len(p.steps) <= store.MaxTxnSteps { // one more shows that a request cannot do them
+			p.steps = append(p.steps, s)
+		}
 		return store.StepResult{}, nil
 	}
 	p.next++
@@ -41,14 +45,20 @@ func (q *Queues) runPlanned(ctx context.Context, j Job) (store.Proof, error) {
 	switch {
 	case refusedByVersion(t, err):
 		return q.enqueue(ctx, j) // an overlay can do without the steps that the cluster version lacks
+	case errors.Is(err, store.TooLarge) && slices.ContainsFunc(p.steps, isGet):
+		return q.enqueue(ctx, j) // an overlay may read more than one request returns
 	case err != nil:
 		return r.Proof, err
 	case !r.Held:
 		return r.Proof, ErrChanged
 	}
 	p.results = r.Steps
-	if err := j.Func(p); err != nil {
-		return r.Proof, &store.Error{Code: store.Unknown, Msg: "the transaction was applied, but its results cannot be returned: " + err.Error()}
+	err = j.Func(p)
+	if err != nil && slices.ContainsFunc(p.steps, isWrite) {
+		err = &store.Error{Code: store.Unknown, Msg: "the transaction was applied, but its results cannot be returned: " + err.Error()}
 	}
-	return r.Proof, nil
+	return r.Proof, err
 }
+
+func isGet(s store.Step) bool   { return s.Op == store.Get }
+func isWrite(s store.Step) bool { return !isGet(s) }

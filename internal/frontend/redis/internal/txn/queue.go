@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
@@ -39,6 +40,8 @@ const (
 type Queues struct {
 	// RoundTrip, if set, returns the longest round trip to another node. It must not wait.
 	RoundTrip func(context.Context) time.Duration
+	// Memory, if set, is charged with the keys and values of the overlays.
+	Memory *budget.Budget
 
 	recent recentCommits
 
@@ -173,7 +176,7 @@ func (q *Queues) lead(line *queue, first *waiter) {
 			open = q.closeGates(first)
 		}
 		began := time.Now()
-		if batch := attempt(q.nextBatch(line)); batch != nil {
+		if batch := q.attempt(q.nextBatch(line)); batch != nil {
 			done = batch
 			if slices.ContainsFunc(batch, func(w *waiter) bool { return w.wrote }) {
 				q.extendStreak(first, began)
@@ -186,9 +189,11 @@ func (q *Queues) lead(line *queue, first *waiter) {
 }
 
 // attempt runs jobs and commits them. It returns those that are done, or nil if they must run again.
-func attempt(batch []*waiter, keys []string) []*waiter {
+func (q *Queues) attempt(batch []*waiter, keys []string) []*waiter {
 	first := batch[0]
-	o := newOverlay(first.ctx, first.Job, first.deadline)
+	memory := &budget.Meter{Account: q.Memory.Open(func() bool { return false })} // the jobs of several connections share it
+	defer func() { memory.Account.Release(memory.Finish()) }()
+	o := newOverlay(first.ctx, first.Job, first.deadline, memory)
 	o.prefetch(keys)
 	batch = runBatch(o, batch)
 	r, snapshot, err := o.commit()
@@ -221,7 +226,7 @@ func attempt(batch []*waiter, keys []string) []*waiter {
 func runBatch(o *overlay, batch []*waiter) []*waiter {
 	began := time.Now()
 	for i, w := range batch {
-		if i > 0 && (time.Since(began) > batchTime || len(o.order) > batchKeys || o.bytes > store.MaxRequest) {
+		if i > 0 && (time.Since(began) > batchTime || len(o.order) > batchKeys || o.bytes+o.written > store.MaxRequest) {
 			return batch[:i]
 		}
 		w.wrote, w.err = o.run(w.Job)

@@ -12,6 +12,7 @@ package txn
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
@@ -46,13 +47,16 @@ var errNoReads = &store.Error{Code: store.Unsupported, Msg: "the command reads a
 // Key is the state of a key.
 type Key struct {
 	Found    bool
-	Value    []byte
+	Value    []byte        // may be appended to, in order to replace it
 	TTL      time.Duration // the remaining time; 0 if the key does not expire
 	Revision uint64        // that wrote it last; 0 if it is absent
 }
 
 // ErrChanged is returned if a watched key has changed.
 var ErrChanged = errors.New("a watched key has changed")
+
+// ErrTooManyKeys is returned if a transaction uses more keys than one request may have.
+var ErrTooManyKeys = &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the transaction has more than %d keys", store.MaxTxnSteps), Try: "several transactions"}
 
 // Job is a transaction.
 type Job struct {
