@@ -256,7 +256,7 @@ func ParseW(name string) (W, error) {
 	if w, ok := wNames.parse(name); ok && w != WDefault {
 		return w, nil
 	}
-	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("w %q is not known", name), Try: "local, majority or all"}
+	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("w %q is not known", clip(name)), Try: "local, majority or all"}
 }
 
 // Of returns the number of replicas that w means in a group of n.
@@ -308,7 +308,7 @@ func ParsePolicy(name string) (Policy, error) {
 	if p, ok := policyNames.parse(name); ok {
 		return p, nil
 	}
-	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("conflict policy %q is not known", name), Try: "one of the policies " + strings.Join(PolicyNames, ", ")}
+	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("conflict policy %q is not known", clip(name)), Try: "one of the policies " + strings.Join(PolicyNames, ", ")}
 }
 
 // Durability is what an ap replica does with a write before it counts as held.
@@ -340,7 +340,7 @@ func ParseDurability(name string) (Durability, error) {
 	if d, ok := durabilityNames.parse(name); ok {
 		return d, nil
 	}
-	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("durability %q is not known", name), Try: "one of the durabilities " + strings.Join(DurabilityNames, ", ")}
+	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("durability %q is not known", clip(name)), Try: "one of the durabilities " + strings.Join(DurabilityNames, ", ")}
 }
 
 // Result is the result of a command.

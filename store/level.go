@@ -65,7 +65,7 @@ func ParseLevel(name string) (Level, error) {
 	if level, ok := levelNames.parse(name); ok {
 		return level, nil
 	}
-	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("level %q is not known", name), Try: "one of " + strings.Join(LevelNames, ", ")}
+	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("level %q is not known", clip(name)), Try: "one of " + strings.Join(LevelNames, ", ")}
 }
 
 // ParseLevelBound parses a level with its bound, such as bounded:2s.
@@ -76,14 +76,14 @@ func ParseLevelBound(text string) (Level, time.Duration, error) {
 		return 0, 0, err
 	}
 	if bounded && level != Bounded {
-		return 0, 0, &Error{Code: Invalid, Msg: fmt.Sprintf("level %q: only bounded takes a duration", text), Try: level.String() + ", or bounded:2s"}
+		return 0, 0, &Error{Code: Invalid, Msg: fmt.Sprintf("level %q: only bounded takes a duration", clip(text)), Try: level.String() + ", or bounded:2s"}
 	}
 	if level != Bounded {
 		return level, 0, nil
 	}
 	bound, err := time.ParseDuration(rest)
 	if err != nil || bound <= 0 {
-		return 0, 0, &Error{Code: Invalid, Msg: fmt.Sprintf("level %q needs a duration above zero, such as bounded:2s", text), Try: "bounded:2s"}
+		return 0, 0, &Error{Code: Invalid, Msg: fmt.Sprintf("level %q needs a duration above zero, such as bounded:2s", clip(text)), Try: "bounded:2s"}
 	}
 	return level, bound, nil
 }
