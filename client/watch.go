@@ -117,7 +117,7 @@ func (w *Watch) connect(ctx context.Context, ks *shard.Keyspace, q store.WatchQu
 	}
 	watcher := k.c.watches.NewWatcher(watch.Options{
 		Keyspace: ks, Query: q, Session: watchSession{o.session},
-		Progress: o.progress, NoticeInterval: protocol.NoticeIntervalOf(ctx),
+		Progress: o.progress, NoticeInterval: protocol.NoticeIntervalOf(ctx), Memory: protocol.WatchMemoryOf(ctx),
 	})
 	err = parallel(len(groups), func(i int) error {
 		start, err := k.watchStart(ctx, ks, groups[i], q, o)

@@ -181,3 +181,26 @@ func ValueCheckOf(ctx context.Context) func(size int) error {
 	check, _ := ctx.Value(valueCheckKey{}).(func(int) error)
 	return check
 }
+
+// WatchMemory is the memory for the changes that wait for the reader of a watch. It is safe for concurrent use.
+type WatchMemory interface {
+	// Take takes memory for n bytes if there is room now, and returns how many bytes to release.
+	Take(n int64) (taken int64, ok bool)
+	// Await is like Take, but waits for room.
+	Await(ctx context.Context, n int64) (taken int64, ok bool)
+	Release(taken int64)
+}
+
+type watchMemoryKey struct{}
+
+// WithWatchMemory returns a context in which the watches of a node's own client charge m for the changes that they read
+// ahead. A watch that has ended does not release them.
+func WithWatchMemory(ctx context.Context, m WatchMemory) context.Context {
+	return context.WithValue(ctx, watchMemoryKey{}, m)
+}
+
+// WatchMemoryOf returns the memory that WithWatchMemory has set, or nil.
+func WatchMemoryOf(ctx context.Context) WatchMemory {
+	m, _ := ctx.Value(watchMemoryKey{}).(WatchMemory)
+	return m
+}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -32,6 +33,10 @@ type groupWatcher struct {
 	cursor  cursor // stands still during a subscription
 	retry   reconnector
 
+	memory protocol.WatchMemory // may be nil
+	credit int64                // bytes of it for the next change
+	lacks  int64                // bytes for which charge has found no room
+
 	checkpoint *checkpoint
 	stranded   bool // ap: the reachable replicas lack writes that the cursor covers
 
@@ -51,7 +56,7 @@ func newGroupWatcher(m *Manager, opts Options, start Start, in *inbox) *groupWat
 		next = 1 // the node skips the writes that start.Since covers
 	}
 	return &groupWatcher{
-		manager: m, ks: ks, query: opts.Query, inbox: in, rejoinAfter: minRejoin, checkpoint: first,
+		manager: m, ks: ks, query: opts.Query, inbox: in, rejoinAfter: minRejoin, checkpoint: first, memory: opts.Memory,
 		cursor: cursor{cfg: &m.cfg, keyspace: ks.Name, group: start.Group, seen: start.Seen, next: next, since: start.Since},
 		retry:  reconnector{cfg: &m.cfg, keyspace: ks.Name, group: start.Group, report: in.setOutage},
 	}
@@ -64,9 +69,13 @@ func (g *groupWatcher) run(life context.Context) {
 	for life.Err() == nil {
 		var err error
 		if g.subscription != nil {
+			g.dropCredit()
 			err = g.awaitRemoval(life)
 		} else {
 			err = g.readStream(life)
+		}
+		if err == errPaused {
+			err = g.awaitMemory(life)
 		}
 		if err != nil {
 			err = g.retry.reconnect(life, err, connect)
@@ -218,6 +227,9 @@ func (g *groupWatcher) readStream(life context.Context) error {
 		}
 		if g.cursor.hasPassed(u) {
 			continue
+		}
+		if !g.charge(u) {
+			return errPaused
 		}
 		if err := g.inbox.awaitRoom(life); err != nil {
 			return err

@@ -96,6 +96,13 @@ func (in *inbox) signalNotice() {
 
 func (in *inbox) signal() { wake.Notify(in.ready) }
 
+// size returns the bytes of the queued updates.
+func (in *inbox) size() int {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.bytes
+}
+
 // count returns the number of queued updates. The caller holds mu.
 func (in *inbox) count() int { return len(in.updates) - in.head }
 

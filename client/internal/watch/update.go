@@ -26,6 +26,7 @@ type Update struct {
 	since   string // ap: the position after the update, if the client of a node serves the watch
 	rewound bool   // it only says that the next update of the group may not cover the previous one
 	size    int    // of the events
+	charged int64  // bytes in Options.Memory; only the updates of a stream have some
 
 	observedBy atomic.Value           // the last Session that it was added to; watches often share one
 	resume     atomic.Pointer[string] // caches resumeToken

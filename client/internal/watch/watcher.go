@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -17,6 +18,8 @@ type Options struct {
 
 	Progress       bool          // progress notices signal Ready, too
 	NoticeInterval time.Duration // the least time between two such signals
+
+	Memory protocol.WatchMemory // see memory.go; may be nil
 }
 
 // Start is the position in one group after which a watch starts. The watcher takes over the sessions.
@@ -35,6 +38,7 @@ type Watcher struct {
 	inbox   *inbox
 	resume  Session // ap: covers the start of each group, and all that was consumed; nil on cp
 	running sync.WaitGroup
+	charged int64 // bytes in Options.Memory for the last result of Take
 
 	revisions map[uint32]uint64      // ap: the last result of Revision, by shard
 	observed  map[uint32]observation // ap: the last result of foldClosed, by shard
@@ -95,9 +99,18 @@ func (w *Watcher) Ready() <-chan struct{} { return w.inbox.ready }
 // Take returns the report of an outage, after which the watch goes on, or else the next update. Both are nil if
 // there is neither. It does not wait.
 func (w *Watcher) Take() (u *Update, outage error) {
+	if w.charged > 0 {
+		w.opts.Memory.Release(w.charged)
+		w.charged = 0
+	}
 	for {
-		if u, outage = w.inbox.take(); u == nil || !u.rewound {
-			return u, outage
+		u, outage = w.inbox.take()
+		if u == nil {
+			return nil, outage
+		}
+		if !u.rewound {
+			w.charged = u.charged
+			return u, nil
 		}
 		delete(w.observed, u.Group.Shard)
 	}
