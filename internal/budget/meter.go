@@ -38,7 +38,7 @@ func (m *Meter) Grow(size int64) error {
 		}
 	case m.lacked > 0:
 		return Refused()
-	case !a.grow(m.held, need-m.held):
+	case !a.Claim(need-m.held, func() bool { return a.grow(m.held, need-m.held) }):
 		m.lacked = size
 		return Refused()
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/budget"
+	"github.com/dialkv/dialkv/internal/feed/keyindex"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/frontend/jsonbody"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
@@ -45,13 +46,20 @@ func (c *call) askToReconnect(err error) {
 // read passes on the changes of a watch, and then its first error.
 func (s *eventStream) read(ctx context.Context, w *client.Watch) {
 	for {
-		change, err := s.next(ctx, w)
+		var c changeOrError
+		c.Change, c.err = s.next(ctx, w)
+		if held, ok := s.w.Conn.Take(int64(keyindex.Size(c.Events))); ok { // each group has a change that waits here
+			c.held = held
+		} else {
+			c = changeOrError{err: budget.Refused()}
+		}
 		select {
-		case s.changes <- changeOrError{change, err}:
+		case s.changes <- c:
 		case <-ctx.Done():
+			s.w.Conn.Release(c.held)
 			return
 		}
-		if err != nil {
+		if c.err != nil {
 			return
 		}
 	}
@@ -81,6 +89,7 @@ func (s *eventStream) run(ctx context.Context) {
 			if err = cmp.Or(context.Cause(refused), c.err); err == nil {
 				s.write(c.Change)
 			}
+			s.w.Conn.Release(c.held)
 		case <-refused.Done():
 			err = context.Cause(refused)
 		case <-ctx.Done():

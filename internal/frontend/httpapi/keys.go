@@ -32,6 +32,9 @@ func (c *call) get() (any, error) {
 		return nil, err
 	}
 	item, err := c.keyspace.Get(c.Context(), c.key, c.opts...)
+	if err == nil {
+		err = c.chargeValues(item.Values...)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -112,6 +115,11 @@ func (c *call) write(do writeFunc) (*replies.Reply, error) {
 		return nil, err
 	}
 	result, err := c.writeIf(do)
+	if errors.Is(err, store.Conflict) {
+		if err := c.chargeValues(result.Value); err != nil {
+			return nil, err
+		}
+	}
 	r := replies.Write(result, err)
 	if errors.Is(err, store.Conflict) && r.Revision != nil {
 		c.version = versionOf(result.Found, result.Revision, result.Value)

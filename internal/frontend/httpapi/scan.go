@@ -101,7 +101,7 @@ func (c *call) merged(q store.Query) (any, error) {
 	}
 	ctx, cancel := c.withTimeout()
 	defer cancel()
-	page, err := browse.FirstPage(ctx, c.client, c.keyspace, q, c.meter, c.opts...)
+	page, err := browse.FirstPage(ctx, c.client, c.keyspace, q, &c.meter, c.opts...)
 	if err != nil {
 		return nil, err
 	}

@@ -55,6 +55,13 @@ func (c *call) txn() (any, error) {
 		if err != nil {
 			return nil, err
 		}
+		values := make([][]byte, len(result.Steps))
+		for i, s := range result.Steps {
+			values[i] = s.Value
+		}
+		if c.chargeValues(values...) != nil {
+			return nil, budget.Dropped(c.readOnly)
+		}
 		return replies.TxnOf(t, result), nil
 	}
 	c.readOnly = !slices.ContainsFunc(t.Then, isWrite) && !slices.ContainsFunc(t.Else, isWrite)

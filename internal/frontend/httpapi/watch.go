@@ -38,7 +38,9 @@ func (c *call) watch() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(protocol.WithNoticeInterval(c.Context(), noticeInterval))
+	backlog := c.w.Conn.Account().OpenBacklog()
+	defer backlog.Close()
+	ctx, cancel := context.WithCancel(protocol.WithWatchMemory(protocol.WithNoticeInterval(c.Context(), noticeInterval), backlog))
 	defer cancel()
 	s := &eventStream{call: c, mode: ks.Mode, changes: make(chan changeOrError), reached: make(map[uint32]uint64)}
 	defer s.close()
@@ -64,7 +66,8 @@ const ownEvent = "the ID of an event of the same watch"
 
 type changeOrError struct {
 	client.Change
-	err error
+	held int64 // bytes of the change that are charged to the connection
+	err  error
 }
 
 // eventStream sends the changes of one or more watches to a client.

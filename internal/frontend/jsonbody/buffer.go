@@ -56,9 +56,33 @@ func (b *Buffer) Size() int64 {
 	return int64(size)
 }
 
-// Len returns how many bytes WriteTo writes. It quotes all deferred strings for that.
+// Len returns how many bytes WriteTo writes.
 func (b *Buffer) Len() int64 {
-	n, _ := b.WriteTo(io.Discard) // which does not fail
+	n := int64(b.text.Len())
+	for _, s := range b.deferred {
+		n += quotedLen(s.value)
+	}
+	return n
+}
+
+// asciiLen has the number of bytes with which package jsontext writes each ASCII character.
+var asciiLen = func() (table [utf8.RuneSelf]uint8) {
+	for c := range table {
+		quoted, _ := jsontext.AppendQuote(nil, string(rune(c))) // it is valid
+		table[c] = uint8(len(quoted) - len(`""`))
+	}
+	return table
+}()
+
+// quotedLen returns how many bytes s has in JSON, without its quotes. That is much faster than quoting it.
+func quotedLen(s string) (n int64) {
+	for _, r := range s {
+		if r < utf8.RuneSelf {
+			n += int64(asciiLen[r])
+		} else {
+			n += int64(utf8.RuneLen(r))
+		}
+	}
 	return n
 }
 

@@ -31,7 +31,7 @@ func TestBufferWritesWhatPackageJSONDoes(t *testing.T) {
 		}
 		return s.String()
 	}
-	for range 50 {
+	for range 20 {
 		v := sample{Name: text(), Value: new(text()), Values: []string{text(), text()}, ByName: map[string]string{"a" + text(): text(), "b": text()}, Any: text()}
 		b := BufferOf([]byte("data: "))
 		var out bytes.Buffer

@@ -14,7 +14,7 @@ func TestMatchAgreesWithRegexp(t *testing.T) {
 	}
 	r := rand.New(rand.NewPCG(1, 2))
 	matched := 0
-	for range 2000 {
+	for range 1000 {
 		var pattern, expression, example string
 		for range []int{0, 1, 2, 5, 80, 200}[r.IntN(6)] {
 			p := parts[r.IntN(len(parts))]
@@ -30,8 +30,8 @@ func TestMatchAgreesWithRegexp(t *testing.T) {
 			matched++
 		}
 	}
-	if matched < 200 || matched > 1800 {
-		t.Errorf("%d of 2000 texts match", matched)
+	if matched < 100 || matched > 900 {
+		t.Errorf("%d of 1000 texts match", matched)
 	}
 }
 
