@@ -3,6 +3,7 @@ package redis
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -18,6 +19,9 @@ const maxQueued = 1 << 14
 
 // maxExecTime is how long the commands of a transaction may take in all, like those of a script.
 const maxExecTime = 6 * time.Second
+
+// shortTransaction is how many commands of a transaction run without a pause.
+const shortTransaction = 128
 
 // watchBytes is the memory of a watched key besides its name.
 const watchBytes = 128
@@ -219,7 +223,10 @@ func (op *operation) needsOverlay(c queued) bool {
 func (op *operation) applyQueued(tx txn.Tx, commands []queued) error {
 	op.out.array(len(commands))
 	began := time.Now()
-	for _, c := range commands {
+	for i, c := range commands {
+		if i >= shortTransaction { // otherwise other requests would wait for whole time slices of Go's scheduler
+			runtime.Gosched()
+		}
 		if time.Since(began) > maxExecTime {
 			return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the commands of the transaction took more than %v", maxExecTime), Try: "several transactions"}
 		}

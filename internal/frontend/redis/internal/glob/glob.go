@@ -5,7 +5,13 @@
 // CACM 1992). A byte of the text then takes one step for every 64 positions.
 package glob
 
-import "math/bits"
+import (
+	"math/bits"
+	"runtime"
+)
+
+// longMatch is the number of steps from which a match first lets other goroutines run. A command matches many keys.
+const longMatch = 1 << 14
 
 // Pattern is a compiled pattern. It is not safe for concurrent use.
 //
@@ -55,6 +61,9 @@ func (p *Pattern) add(set byteSet) {
 func (p *Pattern) Match(text string) bool {
 	if len(text) < p.elements {
 		return false
+	}
+	if len(text)*p.words > longMatch {
+		runtime.Gosched()
 	}
 	clear(p.reached)
 	p.reached[0] = 1

@@ -5,6 +5,10 @@ import (
 	"time"
 )
 
+// timeSlice is how long a script runs at a time. Go's scheduler would allow 10 ms, so each step of another request could
+// wait for that times the number of scripts.
+const timeSlice = 250 * time.Microsecond
+
 // stopwatch adds up the processor time of one goroutine. The zero value is stopped.
 //
 // Go has no such clock for goroutines. So a running stopwatch locks its goroutine to a thread, and reads the
@@ -35,11 +39,12 @@ func (s *stopwatch) Stop() bool {
 	return true
 }
 
-// Exceeds reports whether the measured time is above the limit. It makes a system call only if enough wall
-// time has passed for that.
+// Exceeds reports whether the measured time is above the limit. After each timeSlice it reads the clock of the thread,
+// and lets other goroutines run.
 func (s *stopwatch) Exceeds(limit time.Duration) bool {
-	if s.running && s.used+time.Since(s.started) > limit {
+	if s.running && time.Since(s.started) > timeSlice {
 		s.Stop()
+		runtime.Gosched()
 		s.Start()
 	}
 	return s.used > limit
