@@ -20,8 +20,8 @@ import (
 const (
 	// scanPageBytes is the size of the pages in which a command reads a whole range.
 	scanPageBytes = 64 << 10
-	// scanBytes is the memory of the two pages of a group, if their values are small.
-	scanBytes = 512 << 10
+	// keyScanBytes is the memory of the two pages of a group, without their values.
+	keyScanBytes = 512 << 10
 )
 
 // firstPage returns up to q.Limit items from the beginning of a range.
@@ -38,7 +38,11 @@ func (op *operation) scanGroups(q store.Query, opts []client.Option, use func(cl
 	}
 	ks, _ := topology.Keyspace(op.keyspace.Name()) // if the keyspace is gone, the scan says so
 	shards := ks.Shards(q.Prefix)
-	width, release := op.memory.Account.Parallel(min(len(shards), browse.MaxReaders), 1, scanBytes)
+	groupBytes := int64(keyScanBytes)
+	if !q.KeysOnly {
+		groupBytes += 2 * store.MaxValue // a page has at least one item
+	}
+	width, release := op.memory.Account.Parallel(min(len(shards), browse.MaxReaders), 1, groupBytes)
 	defer release()
 	readers, ctx := errgroup.WithContext(protocol.WithKeyspaceID(op.ctx, ks.Name, ks.ID))
 	readers.SetLimit(max(width, 1))
@@ -47,7 +51,7 @@ func (op *operation) scanGroups(q store.Query, opts []client.Option, use func(cl
 	visit := func(item client.Item) error {
 		mu.Lock()
 		defer mu.Unlock()
-		if err := op.memory.Grow(2 * int64(width) * sizeOf(item)); err != nil { // a page has at least one item
+		if err := op.memory.Grow(2 * sizeOf(item)); err != nil { // a single reader has no reservation
 			return err
 		}
 		return use(item)

@@ -14,7 +14,9 @@ import (
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 	"github.com/dialkv/dialkv/internal/testing/alloctest"
 	"github.com/dialkv/dialkv/store"
 )
@@ -204,5 +206,17 @@ func readOfManyValues(t *testing.T) {
 		if got, _ := r.exchange(append([]string{"MGET"}, slices.Repeat([]string{largeKey}, n)...)); !strings.HasPrefix(got, want) {
 			t.Errorf("%d values: got %.200s, want %s", n, got, want)
 		}
+	}
+}
+
+func TestInfoCountsLargeValuesOfManyGroups(t *testing.T) { linktest.Bubble(t, infoCountsLargeValues) }
+
+func infoCountsLargeValues(t *testing.T) {
+	c := start(t, 1, func(cfg *node.Config) { cfg.Network.Redis, cfg.Network.RedisKeyspace = "", "" })
+	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "wide", Mode: "ap", Groups: 16})
+	r, _ := c.serveWithin(t, budget.New(48<<20, time.Hour))
+	r.exchange([]string{"SELECT", "wide"}, []string{"SET", "a", strings.Repeat("v", store.MaxValue)})
+	if got := r.Do("INFO keyspace"); !strings.Contains(got, "keys=1,") {
+		t.Error(got)
 	}
 }
