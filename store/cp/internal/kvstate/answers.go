@@ -32,6 +32,17 @@ func (k answerRow) compare(other answerRow) int {
 	return cmp.Or(cmp.Compare(k.session, other.session), cmp.Compare(k.row, other.row))
 }
 
+// answerSize has the number of steps in a kept answer, and the bytes of its values.
+type answerSize struct{ steps, values int32 }
+
+func sizeOf(a *logpb.Answer) answerSize {
+	values := len(a.Value)
+	for _, s := range a.Steps {
+		values += len(s.Value)
+	}
+	return answerSize{int32(len(a.Steps)), int32(values)}
+}
+
 // rowAnswers has the answers of a row, by their number modulo answersInRow. It may have some that their session has forgotten.
 type rowAnswers [answersInRow]*logpb.Answer
 
@@ -51,10 +62,8 @@ const maxCachedAnswers = 4 << 20
 func (c *answerCache) add(row *rowAnswers, a *logpb.Answer) {
 	const overhead = 128 // of an answer, and of each step
 	row[a.Number%answersInRow] = a
-	c.added += overhead + len(a.Msg) + len(a.Value)
-	for _, s := range a.Steps {
-		c.added += overhead + len(s.Value)
-	}
+	size := sizeOf(a)
+	c.added += overhead*int(1+size.steps) + int(size.values)
 }
 
 // keepsAny reports whether the session keeps an answer in a row.
@@ -105,7 +114,7 @@ func (t *tx) keptAnswer(s *session, number uint64) *logpb.Answer {
 func (t *tx) addAnswer(s *session, a *logpb.Answer) {
 	k := rowOf(s.Id, a.Number)
 	t.s.answers.add(t.cachedRow(s, k), a)
-	s.answers[a.Number] = len(a.Steps)
+	s.answers[a.Number] = sizeOf(a)
 	t.answers[k] = true
 }
 

@@ -309,15 +309,24 @@ func (t *tx) committedMeta(key string) recordMeta {
 	return m
 }
 
-// value returns a copy of a key's value, with the changes of earlier commands. It is nil if the key does not exist.
+// value returns the value of a key, with the changes of earlier commands. It is nil if the key does not exist, and may
+// refer to a log entry.
 func (t *tx) value(key string) []byte {
+	if w, ok := t.records[key]; ok {
+		return w.record.Value
+	}
+	return t.committedValue(key)
+}
+
+// ownValue is value for an answer, which needs bytes of its own.
+func (t *tx) ownValue(key string) []byte {
 	if w, ok := t.records[key]; ok {
 		return bytes.Clone(w.record.Value)
 	}
 	return t.committedValue(key)
 }
 
-// committedValue is value for the state before this transaction.
+// committedValue is ownValue for the state before this transaction.
 func (t *tx) committedValue(key string) []byte {
 	if t.committedMeta(key).size == 0 {
 		return nil // the engine would read all older versions of a deleted key, of which a lock has many

@@ -107,7 +107,7 @@ func (t *tx) checkCondition(c *logpb.Command) *logpb.Answer {
 	if c.Condition == logpb.Command_CONDITION_ALWAYS {
 		return nil
 	}
-	m, load := t.recordMeta(c.Key), t.value
+	m, load := t.recordMeta(c.Key), t.ownValue
 	if mutant.M8 {
 		m, load = t.committedMeta(c.Key), t.committedValue
 	}

@@ -3,10 +3,12 @@ package kvstate
 import (
 	"cmp"
 	"context"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -100,7 +102,7 @@ func (m *Machine) searchLatest(ctx context.Context, a absences) (next uint64, er
 	if !kept {
 		return 0, nil
 	}
-	for c, err := range v.ChangesFrom(from) {
+	for c, err := range v.deletionsFrom(from) {
 		if err != nil || a.brokenBy(c) {
 			return 0, err
 		}
@@ -109,6 +111,25 @@ func (m *Machine) searchLatest(ctx context.Context, a absences) (next uint64, er
 		}
 	}
 	return v.Revision + 1, nil
+}
+
+// deletionsFrom is ChangesFrom with only the events that delete. It reads no linked value.
+func (v *View) deletionsFrom(revision uint64) iter.Seq2[Change, error] {
+	return func(yield func(Change, error) bool) {
+		var failed error
+		lo, hi := v.changeBounds(revision)
+		for key, row := range v.Scan(lo, hi, &failed) {
+			c := newChange(key)
+			err := engine.Peek(row, func(hollow []byte, _ []engine.Link) error { return decodeRow("change", hollow, c.Change) })
+			c.Events = slices.DeleteFunc(c.Events, func(e *logpb.ChangeEvent) bool { return !e.Deleted })
+			if !yield(c, err) || err != nil {
+				return
+			}
+		}
+		if failed != nil {
+			yield(Change{}, failed)
+		}
+	}
 }
 
 // deletions indexes the end of the history, so that the commands of a batch do not each read it.
@@ -149,7 +170,7 @@ func (t *tx) noneDeleted(a absences) bool {
 func (d *deletions) addStored(s *state, from uint64) error {
 	v := s.view()
 	defer v.Close()
-	for c, err := range onDisk(&s.disk, v.ChangesFrom(from)) {
+	for c, err := range onDisk(&s.disk, v.deletionsFrom(from)) {
 		if err != nil {
 			return err
 		}

@@ -132,10 +132,15 @@ func (v *View) changeBounds(revision uint64) (lo, hi []byte) {
 	return v.key(keyChange, string(numberKey(revision))), v.key(keyChange+1, "")
 }
 
+// newChange returns an empty change for the key of its row.
+func newChange(key []byte) Change {
+	return Change{binary.BigEndian.Uint64(key[len(key)-8:]), new(logpb.Change)}
+}
+
 // yieldChanges decodes the rows of a scan, whose error is in *failed.
 func yieldChanges(rows iter.Seq2[[]byte, []byte], failed *error, expand func([]byte) ([]byte, error), yield func(Change, error) bool) {
 	for key, stored := range rows {
-		c := Change{binary.BigEndian.Uint64(key[len(key)-8:]), new(logpb.Change)}
+		c := newChange(key)
 		row, err := expand(stored)
 		if err == nil {
 			err = decodeRow("change", row, c.Change)

@@ -144,6 +144,7 @@ func (m *Machine) apply(entries []raftgroup.Entry, results []any) (n int, err er
 				since, changes = s.meta.Revision, nil
 			}
 			results[n], tx = []*logpb.Answer{answer}, s.begin()
+			tx.work = EntryBudget // publish now, because changes would grow with each such entry
 			continue
 		}
 		s.advance(entry)

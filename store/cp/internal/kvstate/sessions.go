@@ -29,8 +29,8 @@ const (
 // (Ongaro, "Consensus: Bridging Theory and Practice", 6.3).
 type session struct {
 	*logpb.Session
-	// answers has the number of steps of each kept answer, by request number. The answers are in rows: see answerCache.
-	answers map[uint64]int
+	// answers has the size of each kept answer, by request number. The answers are in rows: see answerCache.
+	answers map[uint64]answerSize
 }
 
 func (t *tx) commitSessions(b *engine.Batch) {
@@ -55,7 +55,7 @@ func (t *tx) openSession(owner string) *logpb.Answer {
 		t.evict(oldest)
 	}
 	id := t.nextRevision()
-	t.s.sessions[id] = &session{Session: &logpb.Session{Id: id, LastMs: t.s.meta.LeaderMs, Owner: owner}, answers: make(map[uint64]int)}
+	t.s.sessions[id] = &session{Session: &logpb.Session{Id: id, LastMs: t.s.meta.LeaderMs, Owner: owner}, answers: make(map[uint64]answerSize)}
 	t.sessions[id] = true
 	t.s.owners.Store(id, owner)
 	t.s.meta.Sessions = uint64(len(t.s.sessions))
@@ -134,8 +134,8 @@ func (t *tx) keepAnswer(s *session, number uint64, answer *logpb.Answer) {
 
 // keptSteps returns the number of steps in the answers of the session.
 func (s *session) keptSteps() (n int) {
-	for _, steps := range s.answers {
-		n += steps
+	for _, size := range s.answers {
+		n += int(size.steps)
 	}
 	return n
 }
@@ -165,10 +165,7 @@ func (t *tx) repeatedAnswer(c *logpb.Command, kept *logpb.Answer) *logpb.Answer 
 // repeatedAnswer. The answer to a transaction is useless without its values, so a repetition gets an
 // error that says that the transaction was applied. omitted is the size of the values that answer lacks.
 func withoutLargeValues(answer *logpb.Answer, omitted int) *logpb.Answer {
-	size := omitted + len(answer.Value)
-	for _, s := range answer.Steps {
-		size += len(s.Value)
-	}
+	size := omitted + int(sizeOf(answer).values)
 	switch {
 	case size <= maxKeptValue:
 		return answer
@@ -214,7 +211,7 @@ func (s *state) loadSessions(view *engine.View) error {
 	s.owners.Clear()
 	var failed error
 	for _, b := range view.Scan(s.key(keySession, nil), s.key(keySession+1, nil), &failed) {
-		row := &session{Session: new(logpb.Session), answers: make(map[uint64]int)}
+		row := &session{Session: new(logpb.Session), answers: make(map[uint64]answerSize)}
 		if err := decodeRow("session", b, row.Session); err != nil {
 			return err
 		}
@@ -229,7 +226,7 @@ func (s *state) loadSessions(view *engine.View) error {
 		}
 		if row := s.sessions[binary.BigEndian.Uint64(key[prefix:])]; row != nil {
 			for _, a := range answers.Answers {
-				row.answers[a.Number] = len(a.Steps)
+				row.answers[a.Number] = sizeOf(a)
 			}
 		}
 	}

@@ -217,7 +217,7 @@ func (t *tx) get(key string, answer *logpb.StepAnswer) {
 	m := t.recordMeta(key)
 	answer.Found, answer.Revision = m.exists(), m.modified
 	if t.omitted == 0 {
-		answer.Value = t.value(key)
+		answer.Value = t.ownValue(key)
 	}
 	if l := t.s.leases[m.lease]; l != nil {
 		answer.Lease, answer.RemainingMs = l.Id, max(1, t.s.timeLeft(l).Milliseconds())

@@ -24,6 +24,8 @@ const (
 	cheapWork = 4 << 10
 	// leaseKeyWork is the work of deleting a key with its lease. Its length is not known beforehand.
 	leaseKeyWork = store.MaxKey
+	// keptStepWork is the work of storing the result of a step again.
+	keptStepWork = 16
 )
 
 // postpone counts the work of a command and returns nil, or returns the answer that postpones it.
@@ -42,8 +44,8 @@ func (t *tx) isFull() bool {
 	return t.work+uint64(len(t.records))*minKeyCost >= EntryBudget && !mutant.ExpandWithoutBound
 }
 
-// workOf returns an upper bound of the work of a command, beyond that for its own bytes. It loads no value. A delete of a
-// prefix has a budget of its own.
+// workOf returns an upper bound of the work of a command, beyond that for its own bytes. It needs only metadata. A
+// delete of a prefix has a budget of its own.
 func (t *tx) workOf(c *logpb.Command) uint64 {
 	work := 0
 	switch c.Op {
@@ -57,7 +59,20 @@ func (t *tx) workOf(c *logpb.Command) uint64 {
 	if c.Condition != logpb.Command_CONDITION_ALWAYS {
 		work += t.recordMeta(c.Key).size
 	}
+	if s := t.s.sessions[c.Session]; s != nil && c.Number != 0 {
+		work += s.workOfRow(c.Number)
+	}
 	return uint64(work)
+}
+
+// workOfRow returns the work of writing the row with the answer to a request again.
+func (s *session) workOfRow(number uint64) (work int) {
+	first := number - number%answersInRow
+	for i := range uint64(answersInRow) {
+		size := s.answers[first+i]
+		work += int(size.steps)*keptStepWork + int(size.values)
+	}
+	return work
 }
 
 // workOfSteps returns an upper bound of the bytes of the values that steps return or write again.

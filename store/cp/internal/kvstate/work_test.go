@@ -269,13 +269,18 @@ func (l *loaded) rows() map[string]string {
 
 func TestLongBacklogIsCommittedInSteps(t *testing.T) {
 	l := newLoaded(t)
-	var entries []raftgroup.Entry
-	for i := range largeKeys {
-		entries = append(entries, l.entry(EntryBudget, &logpb.Command{Op: logpb.Command_OP_SET_TTL, Key: largeKey(i), TtlMs: 1 << 30}))
-	}
-	results := l.measure(entries...)
-	if v := l.Current(); slices.Contains(results, nil) || v.Leases != largeKeys || len(v.Recent) > EntryBudget/store.MaxValue {
-		t.Errorf("%d keys have a TTL, and the last view holds %d values", v.Leases, len(v.Recent))
+	for _, between := range [][]*logpb.Command{nil, deletion("none", PrefixBudget)} {
+		var entries []raftgroup.Entry
+		for i := range largeKeys {
+			entries = append(entries, l.entry(EntryBudget, &logpb.Command{Op: logpb.Command_OP_SET_TTL, Key: largeKey(i), TtlMs: 1 << 30}))
+			if between != nil {
+				entries = append(entries, l.entry(EntryBudget, between...))
+			}
+		}
+		results := l.measure(entries...)
+		if v := l.Current(); slices.Contains(results, nil) || v.Leases != largeKeys || len(v.Recent) > EntryBudget/store.MaxValue {
+			t.Errorf("%d keys have a TTL, and the last view holds %d values", v.Leases, len(v.Recent))
+		}
 	}
 }
 
@@ -341,5 +346,31 @@ func TestRevokeDeletesKeysOfTheSameEntry(t *testing.T) {
 	}
 	if got := strings.Join(deleted, " "); got != "new returns stays" {
 		t.Errorf("the revocation deleted %s", got)
+	}
+}
+
+func TestChangesOfOneTTLShareTheValue(t *testing.T) {
+	l := newLoaded(t)
+	l.commit(0, slices.Repeat([]*logpb.Command{{Op: logpb.Command_OP_SET_TTL, Key: largeKey(0), TtlMs: 1 << 30}}, 64)...)
+	if l.allocated > 16*mib {
+		t.Errorf("an entry without a budget allocated %d MiB", l.allocated/mib)
+	}
+}
+
+func TestRowsOfKeptAnswersCountAsWork(t *testing.T) {
+	l := newLoaded(t)
+	l.commit(0, putOf("k", maxKeptValue))
+	session := l.commit(0, &logpb.Command{Op: logpb.Command_OP_OPEN_SESSION})[0].Revision
+	conflict := func(number uint64) *logpb.Command {
+		return &logpb.Command{Op: logpb.Command_OP_PUT, Key: "k", Condition: logpb.Command_CONDITION_ABSENT, Session: session, Number: number, Lowest: 1}
+	}
+	var fill []*logpb.Command
+	for i := range uint64(answersInRow - 1) {
+		fill = append(fill, conflict(answersInRow+i))
+	}
+	l.commit(0, fill...)
+	answers := l.commit(1, conflict(1), conflict(2*answersInRow-1), conflict(2*answersInRow))
+	if answers[1].PostponedWork != answersInRow*maxKeptValue || answers[2].PostponedWork != 0 {
+		t.Errorf("a full row needs %d of work, and an empty one %d", answers[1].PostponedWork, answers[2].PostponedWork)
 	}
 }
