@@ -2,15 +2,33 @@ package protocol
 
 import (
 	"bytes"
+	"cmp"
 	"runtime"
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/wire"
 )
+
+func TestRestoreMayHaveLongLists(t *testing.T) {
+	user := &logpb.CatalogUser{Name: "u", Roles: []string{"r"}}
+	access := &logpb.BackupAccess{Users: slices.Repeat([]*logpb.CatalogUser{user}, MaxElements)}
+	for _, m := range []proto.Message{
+		&kvpb.BeginRestoreRequest{Access: access}, &kvpb.PublishKeyspaceRequest{Access: access}, &kvpb.RestoreAccessRequest{Access: access},
+		&kvpb.ImportKeysRequest{Import: &logpb.Import{Keys: slices.Repeat([]*logpb.KeyCopy{{Key: "k"}}, 2*MaxElements)}},
+	} {
+		encoded, err := proto.Marshal(m)
+		decoded := m.ProtoReflect().New().Interface()
+		if err := cmp.Or(err, unmarshal(encoded, &Request{Message: decoded})); err != nil || !proto.Equal(decoded, m) {
+			t.Errorf("%T was not decoded: %v", m, err)
+		}
+	}
+}
 
 func TestOversizedRequestIsNotDecoded(t *testing.T) {
 	const many = 1 << 20
@@ -26,6 +44,8 @@ func TestOversizedRequestIsNotDecoded(t *testing.T) {
 		"steps":                 {new(kvpb.WriteRequest), field(19, bytes.Repeat(field(2, nil), many))},
 		"merged transactions":   {new(kvpb.WriteRequest), bytes.Repeat(field(19, field(1, nil)), many)},
 		"texts":                 {new(kvpb.SetUserRequest), bytes.Repeat(field(2, nil), many)},
+		"packed numbers":        {new(kvpb.ResetGroupsRequest), field(3, make([]byte, many))},
+		"empty bulk elements":   {new(kvpb.BeginRestoreRequest), bytes.Repeat(field(2, nil), many)},
 		"lists within elements": {new(kvpb.ManyRequest), nested},
 	} {
 		var before, after runtime.MemStats
