@@ -28,7 +28,7 @@ func (f faulty) write(ctx context.Context, w *groupWrite, s *Session) error {
 		defer timed.End()
 		ctx = timed
 	}
-	if !f.faults.LosesResponse() {
+	if w.command.OnlyReads() || !f.faults.LosesResponse() {
 		return f.dispatcher.write(ctx, w, s)
 	}
 	_ = f.dispatcher.write(ctx, w, s.branch()) // neither the caller nor its session learns the result

@@ -124,3 +124,9 @@ func fromLeases(leases []*kvpb.Lease) []store.Lease {
 	}
 	return out
 }
+
+// MayWrite reports whether a request is anything but a transaction of gets.
+func MayWrite(r *kvpb.WriteRequest) bool {
+	c, err := FromCommand(r)
+	return err != nil || !c.OnlyReads()
+}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -112,6 +113,7 @@ func TestIdleConnectionDoesNotLapse(t *testing.T) {
 
 func TestCanRepeat(t *testing.T) {
 	cc, read, write := new(Conn), new(kvpb.ReadRequest), new(kvpb.WriteRequest)
+	gets := protocol.ToCommand(store.Command{Op: store.Transact, Txn: &store.Txn{Then: []store.Step{{Op: store.Get, Key: "k"}}}})
 	for name, c := range map[string]struct {
 		x    Exchange
 		err  error
@@ -120,6 +122,7 @@ func TestCanRepeat(t *testing.T) {
 		"unsent write":     {Exchange{Conn: cc, Request: write, Reach: Unsent}, store.Unavailable, true},
 		"unanswered write": {Exchange{Conn: cc, Request: write, Reach: Unanswered}, store.Unknown, false},
 		"unanswered read":  {Exchange{Conn: cc, Request: read, Reach: Unanswered}, store.Unknown, true},
+		"unanswered gets":  {Exchange{Conn: cc, Request: gets, Reach: Unanswered}, store.Unknown, true},
 		"unanswered watch": {Exchange{Conn: cc, Reach: Unanswered}, store.Unknown, true},
 		"rejected watch":   {Exchange{Conn: cc, Reach: Answered}, store.Unavailable, false},
 		"invalid request":  {Exchange{Conn: cc, Request: write, Reach: Unsent}, store.TooLarge, false},

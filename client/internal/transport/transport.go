@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
@@ -53,8 +54,8 @@ func (x *Exchange) CanRepeat(err error) bool {
 	if x.Reach == Unsent {
 		return e.Code == store.Unavailable
 	}
-	_, isWrite := x.Request.(*kvpb.WriteRequest)
-	return x.Reach == Unanswered && !isWrite && e.Code == store.Unknown
+	write, isWrite := x.Request.(*kvpb.WriteRequest)
+	return x.Reach == Unanswered && e.Code == store.Unknown && (!isWrite || !protocol.MayWrite(write))
 }
 
 // Response is the answer to a request.
