@@ -25,6 +25,8 @@ const (
 	// at least heavyKeyCost.
 	heavyValue   = 1 << 10
 	heavyKeyCost = 8 * minKeyCost
+	// keyByteCost is the cost of each byte of a key, in an entry with a budget. Long keys are slow in the engine.
+	keyByteCost = 8
 
 	// The events of a revision must fit into one message to a watcher. A delete with more keys, or more
 	// bytes of keys, has a single event for its prefix.
@@ -113,7 +115,7 @@ func (t *tx) within(r *rowRange, budget uint64) iter.Seq2[[]byte, recordMeta] {
 				t.err = err
 				return
 			}
-			spent += costOf(key[skip:], m)
+			spent += t.costOf(key[skip:], m)
 			if !yield(key[skip:], m) {
 				return
 			}
@@ -123,10 +125,14 @@ func (t *tx) within(r *rowRange, budget uint64) iter.Seq2[[]byte, recordMeta] {
 
 // costOf returns the part of a budget that the delete of a key takes. It is equal on all replicas, however
 // they store the value.
-func costOf(key []byte, m recordMeta) uint64 {
+func (t *tx) costOf(key []byte, m recordMeta) uint64 {
 	least := minKeyCost
 	if m.lease != 0 || m.size >= heavyValue {
 		least = heavyKeyCost
 	}
-	return uint64(max(least, len(key)+m.size))
+	keyCost := len(key)
+	if t.entry.budget > 0 {
+		keyCost *= keyByteCost
+	}
+	return uint64(max(least, keyCost+m.size))
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/testing/alloctest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
@@ -62,14 +62,12 @@ func (l *loaded) entry(budget uint64, commands ...*logpb.Command) raftgroup.Entr
 }
 
 func (l *loaded) measure(entries ...raftgroup.Entry) []any {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	results, err := l.Apply(entries)
-	runtime.ReadMemStats(&after)
+	var results []any
+	var err error
+	l.allocated = uint64(alloctest.Bytes(func() { results, err = l.Apply(entries) }))
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.allocated = after.TotalAlloc - before.TotalAlloc
 	return results
 }
 
@@ -372,5 +370,16 @@ func TestRowsOfKeptAnswersCountAsWork(t *testing.T) {
 	answers := l.commit(1, conflict(1), conflict(2*answersInRow-1), conflict(2*answersInRow))
 	if answers[1].PostponedWork != answersInRow*maxKeptValue || answers[2].PostponedWork != 0 {
 		t.Errorf("a full row needs %d of work, and an empty one %d", answers[1].PostponedWork, answers[2].PostponedWork)
+	}
+}
+
+func TestDeletePrefixTakesFewerLongKeys(t *testing.T) {
+	l := newLoaded(t)
+	for i := range 2 * keyByteCost {
+		l.commit(0, putOf(fmt.Sprintf("p/%0*d", store.MaxKey-2, i), 0))
+	}
+	command := deletion("p/", keyByteCost*store.MaxKey)
+	if with, without := l.commit(EntryBudget, command...)[0], l.commit(0, command...)[0]; with.Deleted != 1 || without.Deleted != keyByteCost {
+		t.Errorf("an entry with a budget deleted %d keys, and one without %d", with.Deleted, without.Deleted)
 	}
 }
