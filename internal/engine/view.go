@@ -3,6 +3,7 @@ package engine
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -46,6 +47,9 @@ func (v *View) Retain() bool {
 // Stale returns a channel that is closed when the view keeps the engine from freeing deleted rows, of
 // any space. A holder that keeps a view without a limit should then replace it.
 func (v *View) Stale() <-chan struct{} { return v.epoch.stale }
+
+// Context returns a context that ends when the engine is closed. It is for a Read that has no caller's deadline.
+func (v *View) Context() context.Context { return v.s.e.ctx }
 
 // Close releases the caller's hold on the view.
 func (v *View) Close() {

@@ -53,8 +53,8 @@ func (b *Batch) Full() bool {
 	return len(b.Changes) >= BatchChanges || b.size >= ChangeBytes || b.read >= BatchBytes
 }
 
-// Cursor is a position in the log of a replica. Its methods do not wait, and it holds no resources between
-// two calls. One goroutine at a time may use it.
+// Cursor is a position in the log of a replica. Its methods wait for nothing but a turn at large rows, and it
+// holds no resources between two calls. One goroutine at a time may use it.
 type Cursor interface {
 	// Read moves forward, at most to the index until, and returns the changes that pass the filter. next is
 	// closed when there is more to read. An error ends the cursor, after the changes that come with it.

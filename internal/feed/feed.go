@@ -77,7 +77,7 @@ func (f *Feed) Remove(id uint64) {
 // Ready returns a channel that receives when Read may have something to return.
 func (f *Feed) Ready() <-chan struct{} { return f.ready }
 
-// Read returns the next batch of changes, which may be empty. It does not wait. An error ends the feed, after
+// Read returns the next batch of changes, which may be empty. It does not wait for one. An error ends the feed, after
 // the changes that come with it.
 func (f *Feed) Read() ([]store.Change, error) {
 	skip, err := f.dispatcher.take(f)

@@ -69,8 +69,9 @@ func ScanStopped(cfg Config, prefix string) (items []store.Item, err error) {
 	_, err = withStopped(cfg, func(r *Replica) (Held, error) {
 		r.machine.Start()
 		defer r.machine.Close()
+		v := r.machine.Current()
 		for q := (store.Query{Prefix: prefix, Limit: store.MaxPage}); ; {
-			page, more, err := r.machine.Current().List(context.Background(), q, q.Page)
+			page, more, err := v.List(v.Context(), q, q.Page)
 			items = append(items, page.Items...)
 			if err != nil || more == "" {
 				return Held{}, err

@@ -219,7 +219,7 @@ func (c *cursor) Read(f feed.Filter, until uint64) ([]store.Change, <-chan struc
 // readView returns one batch of the changes up to a revision of the view.
 func (c *cursor) readView(v *kvstate.View, f feed.Filter, until uint64) ([]store.Change, error) {
 	var batch feed.Batch
-	err := v.Read(context.Background(), func(r *engine.Reader) error {
+	err := v.Read(v.Context(), func(r *engine.Reader) error {
 		err := c.collect(&batch, v, r, f, until)
 		if errors.Is(err, engine.ErrNoTurn) && len(batch.Changes) > 0 {
 			return nil // the next Read waits

@@ -23,6 +23,9 @@ func (v *View) Read(ctx context.Context, read func(Reader) error) error {
 	return v.snap.Read(ctx, func(rows *engine.Reader) error { return read(Reader{v, rows}) })
 }
 
+// Context is that of engine.View.
+func (v *View) Context() context.Context { return v.snap.Context() }
+
 // TakeTurn is that of engine.Reader.
 func (r Reader) TakeTurn() error { return r.rows.TakeTurn() }
 

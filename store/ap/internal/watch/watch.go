@@ -2,7 +2,6 @@
 package watch
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -135,7 +134,7 @@ func (w *Cursor) readView(v *state.View, f feed.Filter, until uint64) ([]store.C
 		return nil, compacted(v, w.seen, v.Base())
 	}
 	var batch feed.Batch
-	err := v.Read(context.Background(), func(r state.Reader) error {
+	err := v.Read(v.Context(), func(r state.Reader) error {
 		err := w.collect(&batch, r, f, until)
 		if errors.Is(err, engine.ErrNoTurn) && len(batch.Changes) > 0 {
 			return nil // the next Read waits
