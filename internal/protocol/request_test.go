@@ -3,7 +3,6 @@ package protocol
 import (
 	"bytes"
 	"cmp"
-	"runtime"
 	"slices"
 	"testing"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/wire"
+	"github.com/dialkv/dialkv/internal/testing/alloctest"
 )
 
 func TestRestoreMayHaveLongLists(t *testing.T) {
@@ -48,12 +48,10 @@ func TestOversizedRequestIsNotDecoded(t *testing.T) {
 		"empty bulk elements":   {new(kvpb.BeginRestoreRequest), bytes.Repeat(field(2, nil), many)},
 		"lists within elements": {new(kvpb.ManyRequest), nested},
 	} {
-		var before, after runtime.MemStats
+		var err error
 		r := &Request{Message: c.message}
-		runtime.ReadMemStats(&before)
-		err := unmarshal(c.encoded, r)
-		runtime.ReadMemStats(&after)
-		if allocated := after.TotalAlloc - before.TotalAlloc; err != nil || r.Err == nil || allocated > 1<<20 {
+		allocated := alloctest.Bytes(func() { err = unmarshal(c.encoded, r) })
+		if err != nil || r.Err == nil || allocated > 1<<20 {
 			t.Errorf("%s: decoding allocated %d bytes, and returned %v and %v", name, allocated, err, r.Err)
 		}
 	}

@@ -3,7 +3,6 @@ package ap
 import (
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/testing/alloctest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -118,11 +118,7 @@ func TestSiblingsAreLimitedTo5MiB(t *testing.T) {
 // allocated returns the bytes that f allocates. The test must be in a bubble.
 func allocated(f func()) uint64 {
 	synctest.Wait()
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	f()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
+	return uint64(alloctest.Bytes(f))
 }
 
 func TestPageOfLargeKeysReadsOnlyWhatItShows(t *testing.T) {

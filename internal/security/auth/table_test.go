@@ -3,12 +3,12 @@ package auth
 import (
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/scan"
+	"github.com/dialkv/dialkv/internal/testing/alloctest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -69,11 +69,7 @@ func TestUsersShareTheGrantsOfARole(t *testing.T) {
 	for i := range users {
 		users[i] = User{Name: fmt.Sprint(i), Roles: []string{"staff"}}
 	}
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	NewTable(users, roles)
-	runtime.ReadMemStats(&after)
-	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 1<<20 {
+	if allocated := alloctest.Bytes(func() { NewTable(users, roles) }); allocated > 1<<20 {
 		t.Errorf("1000 users and 1000 grants took %d bytes", allocated)
 	}
 }

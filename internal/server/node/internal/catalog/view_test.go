@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
-	"runtime"
 	"slices"
 	"testing"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/internal/testing/alloctest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -59,14 +59,6 @@ func TestAppliedChangesEqualAFullRead(t *testing.T) {
 	}
 }
 
-func allocatedBy(do func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	do()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
-}
-
 // withUsers returns a catalog whose users have 100 tokens each, and share a role with 1000 grants.
 func withUsers(t *testing.T, count int) *Catalog {
 	t.Helper()
@@ -89,7 +81,7 @@ func TestChangeLeavesOtherUsersAlone(t *testing.T) {
 		"user":  func() error { return c.SetUser(t.Context(), "new", []string{"staff"}) },
 		"grant": func() error { return c.Grant(t.Context(), "other", auth.Everything, "", auth.Read) },
 	} {
-		if got := allocatedBy(func() { catchUp(t, c, change()) }); got > 1<<20 {
+		if got := alloctest.Bytes(func() { catchUp(t, c, change()) }); got > 1<<20 {
 			t.Errorf("a new %s took %d bytes", name, got)
 		}
 	}
@@ -104,7 +96,7 @@ func TestManifestStopsAtItsLimit(t *testing.T) {
 	if _, err := c.Manifest(proto.Size(whole)); err != nil {
 		t.Errorf("at the limit: %v", err)
 	}
-	if got := allocatedBy(func() { _, err = c.Manifest(64 << 10) }); !errors.Is(err, store.TooLarge) || got > 1<<20 {
+	if got := alloctest.Bytes(func() { _, err = c.Manifest(64 << 10) }); !errors.Is(err, store.TooLarge) || got > 1<<20 {
 		t.Errorf("beyond the limit: %d bytes and %v", got, err)
 	}
 }
