@@ -3,9 +3,9 @@ package budget
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -30,7 +30,7 @@ func TestMeterGrowsUpToTheBudget(t *testing.T) {
 }
 
 func TestGrowingReadWaitsWithoutMemory(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
 		const size = 10 << 20
 		b := New(48<<20, time.Hour)
 		others := b.Open(func() bool { return false })
