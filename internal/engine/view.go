@@ -71,7 +71,8 @@ var expansions = sync.Pool{New: func() any { return new([]byte) }}
 func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, err error) {
 	r := Reader{v: v}
 	defer r.close()
-	if found, err = r.Decode(key, decode); !errors.Is(err, ErrNoTurn) {
+	found, err = r.Decode(key, decode)
+	if !errors.Is(err, ErrNoTurn) {
 		return found, err
 	}
 	if err := r.awaitTurnBriefly(); err != nil {

@@ -26,7 +26,8 @@ func Page(q store.Query, rows Rows, add func(c *Collector, key string, row []byt
 	size, read, last, most := 0, 0, "", int(min(cmp.Or(q.PageBytes, MaxBytes), MaxBytes))
 	for name, row := range rows(&err) {
 		key := c.copyKey(name)
-		if size += len(key); !q.KeysOnly || q.Siblings { // siblings come with their values
+		size += len(key)
+		if !q.KeysOnly || q.Siblings { // siblings come with their values
 			size += len(row)
 		}
 		read += len(row)

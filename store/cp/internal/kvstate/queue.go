@@ -63,7 +63,8 @@ func (m *Machine) Locate(ctx context.Context, key string) (*View, Position, erro
 		if err != nil {
 			return nil, at, err
 		}
-		if v, at, err = m.loadQueue(ctx, prefix, key); v != nil || err != nil {
+		v, at, err = m.loadQueue(ctx, prefix, key)
+		if v != nil || err != nil {
 			return v, at, err
 		}
 	}

@@ -25,7 +25,8 @@ func (t *tx) transact(c *logpb.Command) *logpb.Answer {
 	}
 	read := 0
 	if mayBeRefused(steps) {
-		if read, refused = t.simulate(steps); refused != nil {
+		read, refused = t.simulate(steps)
+		if refused != nil {
 			return refused
 		}
 	}
