@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -19,7 +20,8 @@ type Meter struct {
 }
 
 // Grow takes memory until the request may hold size bytes in all. It returns Overloaded if there is no room, and TooLarge
-// if there never will be. The request should then stop, because further calls fail too.
+// if it exceeds the whole budget. The request should then stop, because further calls fail too. Like a large response,
+// it counts as at most three quarters of the budget.
 func (m *Meter) Grow(size int64) error {
 	a := m.Account
 	if a == nil || size <= Small {
@@ -27,15 +29,15 @@ func (m *Meter) Grow(size int64) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	need := (size - 1) / Small * Small
+	need := min((size-1)/Small*Small, a.budget.highWater())
 	switch {
-	case need <= m.held:
-		return nil
-	case need > a.budget.limit:
+	case size > max(a.budget.limit, protocol.MaxMessage):
 		return &store.Error{
 			Code: store.TooLarge, Try: "a smaller request, or a node with more memory",
 			Msg: fmt.Sprintf("the request needs more than the %.3g MiB of memory that this node has for clients", float64(a.budget.limit)/(1<<20)),
 		}
+	case need <= m.held:
+		return nil
 	case m.lacked > 0:
 		return Refused()
 	case !a.Claim(need-m.held, func() bool { return a.grow(m.held, need-m.held) }):
@@ -45,6 +47,10 @@ func (m *Meter) Grow(size int64) error {
 	m.held = need
 	return nil
 }
+
+// GrowForItems is Grow for the result of a get or a page. It never returns TooLarge, because a single key of an ap
+// keyspace may exceed the budget, and must be read to be resolved.
+func (m *Meter) GrowForItems(size int64) error { return m.Grow(m.Account.Charge(size)) }
 
 // Finish returns the bytes that the meter has taken, which the caller must release. The meter can then be used again.
 func (m *Meter) Finish() (held int64) {

@@ -16,12 +16,15 @@ func TestMeterGrowsUpToTheBudget(t *testing.T) {
 		t.Errorf("a small request takes %d bytes: %v", b.Used(), err)
 	}
 	for size := int64(1 << 20); size <= 4<<20; size += 1 << 20 {
-		if err := m.Grow(size); err != nil || b.Used() != size-Small {
+		if err := m.Grow(size); err != nil || b.Used() != min(size-Small, 3<<20) {
 			t.Errorf("a request of %d bytes takes %d: %v", size, b.Used(), err)
 		}
 	}
-	if err := m.Grow(5 << 20); !errors.Is(err, store.TooLarge) {
+	if err := m.Grow(6 << 20); !errors.Is(err, store.TooLarge) {
 		t.Errorf("a request beyond the budget: %v", err)
+	}
+	if err := m.GrowForItems(6 << 20); err != nil {
+		t.Errorf("a key beyond the budget: %v", err)
 	}
 	m.Account.Release(m.Finish())
 	if b.Used() != 0 {

@@ -58,7 +58,7 @@ func FirstPage(ctx context.Context, c *client.Client, k *client.Keyspace, q stor
 			if err != nil {
 				return err
 			}
-			return memory.Grow(m.add(page))
+			return memory.GrowForItems(m.add(page))
 		})
 	}
 	err = readers.Wait()
