@@ -171,7 +171,8 @@ func TestDeletePrefixEqualsDeletesOfEachKey(t *testing.T) {
 		after := draw(50)
 		answer := applyEach(t, tested, before, deletion(prefix, PrefixBudget), after)[1]
 		applyEach(t, plain, before, deletes, after)
-		if ranged := slices.ContainsFunc(tested.Current().Recent, func(c Change) bool { return c.Events[0].Prefix }); ranged != (prefix == "a/") {
+		change, _, err := tested.Current().changeFrom(answer.Revision)
+		if ranged := err == nil && change.Events[0].Prefix; ranged != (prefix == "a/") {
 			t.Fatalf("round %d: a range deletion of %d keys: %v", round, len(deletes), ranged)
 		}
 		want := contentsOf(t, plain)
