@@ -222,6 +222,8 @@ func TestWatchGoesToAnotherNode(t *testing.T) {
 		defer watch.Close()
 		f.write(20)
 		wants(t, watch, 4, 23)
+		f.mu.Lock() // the watch is opening its next stream
+		defer f.mu.Unlock()
 		for i := range f.opened[1:] {
 			if f.opened[i][:2] == f.opened[i+1][:2] {
 				t.Errorf("it came back to the node that had just ended it: %v", f.opened)
