@@ -16,6 +16,7 @@ import (
 
 	"github.com/gomodule/redigo/redis"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
@@ -258,7 +259,11 @@ func TestReleasedProtocolClientsGoOnAfterTheUpgrade(t *testing.T) {
 
 		n.restart(t, kvctl(t))
 		said := output(t, t.TempDir(), released, "cluster", "upgrade", "--yes", "--seeds", n.listen)
-		if !strings.Contains(string(said), "the upgrade is finished") {
+		want := "the upgrade is finished"
+		if isSince(released, ninthRelease) { // it also notices that the node runs another release than itself
+			want = fmt.Sprint("all nodes use cluster version ", clusterversion.Newest)
+		}
+		if !strings.Contains(string(said), want) {
 			t.Errorf("the released kvctl says:\n%s", said)
 		}
 		output(t, t.TempDir(), kvctl(t), "cluster", "upgrade", "--seeds", n.listen) // it would ask if a step were left
