@@ -13,9 +13,9 @@ import (
 const (
 	maxLeases    = 1 << 20 // in one group, including those of keys with a TTL
 	maxLeaseKeys = 4096    // attached to one lease, since they are deleted together
-	// leaseKeyBytes, divided by n, limits the length of the nth key of a lease. All its keys then have less than 4 MiB,
+	// leaseKeyBytes, divided by n, limits the length of the nth key of a lease. All its keys then have less than 2.3 MiB,
 	// whichever have left it, and no row has to count them.
-	leaseKeyBytes = 1 << 20
+	leaseKeyBytes = 512 << 10
 
 	// maxExtendableMS is the longest TTL that a leader renews in memory. A longer one can wait for the log.
 	maxExtendableMS = 5 * 60 * 1000
