@@ -114,7 +114,7 @@ func (c *valueCounter) exceeded() error {
 		return err
 	}
 	if bytes := c.bytes.Load(); bytes > MaxBatchBytes {
-		return tooMuch("what was found before", bytes)
+		return tooMuch("the result so far", bytes)
 	}
 	return nil
 }

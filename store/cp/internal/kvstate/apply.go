@@ -38,7 +38,7 @@ type tx struct {
 	cleared  *rowRange // the records that it has deleted together, or nil
 	err      error     // the commands cannot be applied
 
-	// work is that of all commands, and entry describes the one that is being applied: see work.go.
+	// work sums up the work of all entries of the transaction: see work.go.
 	work  uint64
 	entry entryState
 	// omitted is the bytes of the values that the answer to the current command lacks: see returns.
