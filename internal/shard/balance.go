@@ -74,21 +74,66 @@ func Balance(t Topology) []Relocation {
 	for planned := -1; planned < len(b.plan); {
 		planned = len(b.plan)
 		for _, k := range t.Keyspaces {
-			for b.level(b.held[k.ID], func(g *movable) bool { return g.keyspace.ID == k.ID }) {
+			for b.level(b.byKeyspace[k.ID]) {
 			}
 		}
-		for b.level(b.total, func(*movable) bool { return true }) {
+		for b.level(b.all) {
 		}
 	}
-	return b.plan
+	plan := slices.Grow([]Relocation(nil), len(b.plan))
+	for _, p := range b.plan {
+		plan = append(plan, Relocation{Keyspace: *p.group.keyspace, Shard: p.group.shard, From: t.Nodes[p.from].Name, To: t.Nodes[p.to].Name})
+	}
+	return plan
+}
+
+// Balanced reports whether [Balance] plans nothing. It stops at the first relocation.
+func Balanced(t Topology) bool {
+	b := newBalancer(t)
+	levels := func(k Keyspace) bool { return b.level(b.byKeyspace[k.ID]) }
+	return !slices.ContainsFunc(b.groups, b.spreadOverZones) && !slices.ContainsFunc(t.Keyspaces, levels) && !b.level(b.all)
 }
 
 // balancer holds the placement after the relocations that it has planned.
 type balancer struct {
 	*layout
-	groups []*movable
+	groups     []*movable
+	all        *scope
+	byKeyspace map[uint64]*scope
+	plan       []plannedMove
+}
+
+// plannedMove is a Relocation without the copy of its keyspace.
+type plannedMove struct {
+	group    *movable
+	from, to int
+}
+
+// scope is a set of groups whose replicas are leveled together: those of one keyspace, or all.
+type scope struct {
+	counts []int        // by node: its replicas, movable or not; the layout updates them
 	on     [][]*movable // by node: the groups of which it has a replica
-	plan   []Relocation
+	// closed caches, by node, the zones to which none of its groups may move. The nodes of a small zone keep
+	// the highest counts, and would be searched again for each relocation.
+	closed [][]int
+}
+
+func newScope(counts []int) *scope {
+	return &scope{counts: counts, on: make([][]*movable, len(counts)), closed: make([][]int, len(counts))}
+}
+
+func (s *scope) add(g *movable, node int) { s.on[node] = append(s.on[node], g) }
+
+// move records a relocation, after the group's members have changed.
+func (s *scope) move(g *movable, from, to int, changesZone bool) {
+	i := slices.Index(s.on[from], g)
+	s.on[from] = slices.Delete(s.on[from], i, i+1)
+	s.add(g, to)
+	for _, n := range g.members {
+		if n == to || changesZone {
+			s.closed[n] = nil
+		}
+	}
 }
 
 // movable is a group whose replicas may be relocated.
@@ -97,18 +142,22 @@ type movable struct {
 	shard    uint32
 	held     []int // the counts of its keyspace
 	members  []int
-	pending  int // relocations that are in progress or planned
+	pending  int    // relocations that are in progress or planned
+	changes  uint64 // see Move
 }
 
 func (g *movable) id() store.GroupID { return store.GroupID{Keyspace: g.keyspace.ID, Shard: g.shard} }
 
 func newBalancer(t Topology) *balancer {
-	b := &balancer{layout: newLayout(t), on: make([][]*movable, len(t.Nodes))}
+	b := &balancer{layout: newLayout(t), byKeyspace: make(map[uint64]*scope)}
+	b.all = newScope(b.total)
 	leaves := func(n int) bool { return t.Nodes[n].State != Member }
 	for i := range t.Keyspaces {
 		k := &t.Keyspaces[i]
+		own := newScope(b.held[k.ID])
+		b.byKeyspace[k.ID] = own
 		for s := range uint32(len(k.Placement)) {
-			g := &movable{keyspace: k, shard: s, held: b.held[k.ID], members: b.indexes(k.Target(s))}
+			g := &movable{keyspace: k, shard: s, held: b.held[k.ID], members: b.indexes(k.Target(s)), changes: k.Move(s).Changes}
 			if len(g.members) != k.Replicas || slices.ContainsFunc(g.members, leaves) || k.Move(s).Recovering {
 				continue
 			}
@@ -117,7 +166,8 @@ func newBalancer(t Topology) *balancer {
 			}
 			b.groups = append(b.groups, g)
 			for _, n := range g.members {
-				b.on[n] = append(b.on[n], g)
+				b.all.add(g, n)
+				own.add(g, n)
 			}
 		}
 	}
@@ -133,16 +183,17 @@ func (b *balancer) spreadOverZones(g *movable) bool {
 		return false
 	}
 	from := slices.MaxFunc(g.members, func(x, y int) int { return b.compare(g.held, g.members, zone, x, y) })
-	if b.crowding(from, except(g.members, from), zone) <= b.crowding(to, g.members, zone) {
+	if b.crowding(from, g.members, from, zone) <= b.crowding(to, g.members, to, zone) {
 		return false
 	}
 	b.relocate(g, from, to)
 	return true
 }
 
-// level plans a relocation of one of the eligible groups to a node whose count is lower by at least two.
+// level plans a relocation of one of the scope's groups to a node whose count is lower by at least two.
 // It tries the highest and the lowest counts first, and reports whether it has found one.
-func (b *balancer) level(counts []int, eligible func(*movable) bool) bool {
+func (b *balancer) level(s *scope) bool {
+	counts := s.counts
 	// Of equal nodes the first gives and the last takes.
 	order := slices.Clone(b.staying)
 	slices.SortFunc(order, func(x, y int) int { return cmp.Or(counts[x]-counts[y], b.total[x]-b.total[y], y-x) })
@@ -151,31 +202,28 @@ func (b *balancer) level(counts []int, eligible func(*movable) bool) bool {
 		if lower == 0 {
 			break
 		}
-		if b.relieve(from, order[:lower], eligible) {
+		if b.relieve(s, from, order[:lower]) {
 			return true
 		}
 	}
 	return false
 }
 
-// relieve plans a relocation from a node to the first of the targets that can take one of its eligible
-// groups. It reports whether there is one.
-func (b *balancer) relieve(from int, targets []int, eligible func(*movable) bool) bool {
-	byZone := make(map[int][]*movable) // the eligible groups that may move to the zone
+// relieve plans a relocation from a node to the first of the targets that can take one of the scope's groups.
+// It reports whether there is one.
+func (b *balancer) relieve(s *scope, from int, targets []int) bool {
+	groups := s.on[from]
 	for _, to := range targets {
-		groups, known := byZone[b.zone[to]]
-		if !known {
-			for _, g := range b.on[from] {
-				if eligible(g) && b.keepsZones(g, from, to) {
-					groups = append(groups, g)
-				}
-			}
-			byZone[b.zone[to]] = groups
+		if slices.Contains(s.closed[from], b.zone[to]) {
+			continue
+		}
+		if !slices.ContainsFunc(groups, func(g *movable) bool { return b.keepsZones(g, from, to) }) {
+			s.closed[from] = append(s.closed[from], b.zone[to])
+			continue
 		}
 		var best *movable
 		for _, g := range groups {
-			improves := g.held[from] > g.held[to] && !slices.Contains(g.members, to)
-			if improves && (best == nil || g.movesBefore(best)) && b.room.fits(b.nodes[to].Name, g.id()) {
+			if (best == nil || g.movesBefore(best)) && b.mayMove(g, from, to) {
 				best = g
 			}
 		}
@@ -187,25 +235,31 @@ func (b *balancer) relieve(from int, targets []int, eligible func(*movable) bool
 	return false
 }
 
+// mayMove reports whether a relocation is possible, and leaves the group's keyspace and zones as even as they are.
+func (b *balancer) mayMove(g *movable, from, to int) bool {
+	return g.held[from] > g.held[to] && !slices.Contains(g.members, to) && b.keepsZones(g, from, to) && b.room.fits(b.nodes[to].Name, g.id())
+}
+
 // keepsZones reports whether a relocation leaves the group as evenly spread over the zones as it is.
 func (b *balancer) keepsZones(g *movable, from, to int) bool {
 	zone := g.keyspace.LeaderZone
-	return b.zone[from] == b.zone[to] || b.crowding(to, g.members, zone) <= b.crowding(from, except(g.members, from), zone)
+	return b.zone[from] == b.zone[to] || b.crowding(to, g.members, from, zone) <= b.crowding(from, g.members, from, zone)
 }
 
 // movesBefore reports whether g has moved less than the other group. A group has one relocation at a time,
 // so the work is done sooner if all take part.
 func (g *movable) movesBefore(other *movable) bool {
-	return cmp.Or(g.pending-other.pending, cmp.Compare(g.keyspace.Move(g.shard).Changes, other.keyspace.Move(other.shard).Changes)) < 0
+	return g.pending < other.pending || (g.pending == other.pending && g.changes < other.changes)
 }
 
 func (b *balancer) relocate(g *movable, from, to int) {
 	g.members[slices.Index(g.members, from)] = to
 	g.pending++
-	b.on[from] = slices.DeleteFunc(b.on[from], func(other *movable) bool { return other == g })
-	b.on[to] = append(b.on[to], g)
+	changesZone := b.zone[from] != b.zone[to]
+	b.all.move(g, from, to, changesZone)
+	b.byKeyspace[g.keyspace.ID].move(g, from, to, changesZone)
 	b.count(g.held, from, -1)
 	b.count(g.held, to, +1)
 	b.room.take(b.nodes[to].Name, g.id())
-	b.plan = append(b.plan, Relocation{Keyspace: *g.keyspace, Shard: g.shard, From: b.nodes[from].Name, To: b.nodes[to].Name})
+	b.plan = append(b.plan, plannedMove{g, from, to})
 }

@@ -113,12 +113,28 @@ func TestWholePlanLeavesNothingToDo(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		top := scattered(t, "a", "b", "c")
 		for _, r := range Balance(top) {
+			if balanced, rest := Balanced(top), Balance(top); balanced != (len(rest) == 0) {
+				t.Fatalf("Balanced is %v with %d relocations", balanced, len(rest))
+			}
 			complete(t, top, r)
 		}
-		if rest := Balance(top); len(rest) > 0 {
-			t.Fatalf("%d more relocations", len(rest))
+		if rest := Balance(top); len(rest) > 0 || !Balanced(top) {
+			t.Fatalf("the cluster is not balanced, and has %d more relocations", len(rest))
 		}
 	})
+}
+
+func TestBalanceAllocatesInProportionToTheGroups(t *testing.T) {
+	const groups = 1024
+	var top Topology
+	addNodes(&top, "a", "a", "b", "b", "c")
+	for range groups / 256 {
+		addKeyspace(t, &top, 3, 256)
+	}
+	addNodes(&top, slices.Repeat([]string{"a", "b"}, 10)...)
+	if n := testing.AllocsPerRun(1, func() { Balance(top) }); n > 30*groups {
+		t.Errorf("%d groups took %v allocations", groups, n)
+	}
 }
 
 func TestNewKeyspaceNeedsNoBalancing(t *testing.T) {

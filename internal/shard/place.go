@@ -105,11 +105,11 @@ func (l *layout) count(held []int, node, replicas int) {
 	l.total[node] += replicas
 }
 
-// crowding returns how many of the members are in the zone of a node. It returns -1 if there are none and that
-// is the leader zone, so a group gets a member there first and gives it up last.
-func (l *layout) crowding(node int, members []int, leaderZone string) (count int) {
+// crowding returns how many of the members, except for one node, are in the zone of a node. It returns -1 if there
+// are none and that is the leader zone, so a group gets a member there first and gives it up last.
+func (l *layout) crowding(node int, members []int, except int, leaderZone string) (count int) {
 	for _, m := range members {
-		if l.zone[m] == l.zone[node] {
+		if m != except && l.zone[m] == l.zone[node] {
 			count++
 		}
 	}
@@ -119,20 +119,12 @@ func (l *layout) crowding(node int, members []int, leaderZone string) (count int
 	return count
 }
 
-// except returns the members without a node. The result may share their memory.
-func except(members []int, node int) []int {
-	if i := slices.Index(members, node); i >= 0 {
-		return slices.Concat(members[:i], members[i+1:])
-	}
-	return members
-}
-
 // compare orders two nodes by how well they suit a group with these members. First comes the node whose
 // zone is less crowded, then the one with fewer replicas of the keyspace, then the one with
 // fewer replicas in all. The keyspace counts first because keyspaces differ in size and load, while the
 // groups of one keyspace are alike.
 func (l *layout) compare(held, members []int, leaderZone string, a, b int) int {
-	crowding := func(n int) int { return l.crowding(n, except(members, n), leaderZone) }
+	crowding := func(n int) int { return l.crowding(n, members, n, leaderZone) }
 	return cmp.Or(crowding(a)-crowding(b), held[a]-held[b], l.total[a]-l.total[b])
 }
 

@@ -13,8 +13,8 @@ func (a *Server) BalancePlan(ctx context.Context, _ *kvpb.BalancePlanRequest) (*
 		return nil, a.noCatalog()
 	}
 	t := a.cfg.Catalog.Topology()
-	plan := shard.Balance(t)
-	if len(plan) > 0 { // otherwise no node has to be asked
+	var plan []shard.Relocation
+	if !shard.Balanced(t) { // otherwise no node has to be asked
 		t.Space = a.cfg.Placement.Space(ctx, t)
 		plan = shard.Balance(t)
 	}

@@ -92,7 +92,7 @@ func (b *balancerTerm) round(ctx context.Context) <-chan time.Time {
 	running := shard.Relocating(t)
 	progress := &kvpb.Balancing{Paused: b.cfg.Catalog.BalancingPaused(), Running: uint32(len(running))}
 	defer b.progress.Store(progress)
-	if len(running) == 0 && len(shard.Balance(t)) == 0 && len(shard.Repair(t, func(string) bool { return true })) == 0 {
+	if len(running) == 0 && shard.Balanced(t) && len(shard.Repair(t, func(string) bool { return true })) == 0 {
 		clear(b.silentSince)
 		return nil
 	}
