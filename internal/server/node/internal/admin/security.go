@@ -2,10 +2,11 @@ package admin
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"time"
 
-	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
@@ -22,43 +23,68 @@ func (a *Server) Access(ctx context.Context, _ *kvpb.AccessRequest) (*kvpb.Acces
 	if !a.cfg.Catalog.Sync(ctx) {
 		return nil, a.noCatalog()
 	}
-	return accessResponse(rpc.CallerOf(ctx), a.cfg.Catalog.Access().Users, a.cfg.Catalog.ActiveRoles())
+	return accessResponse(rpc.CallerOf(ctx), a.cfg.Catalog.Access().Users, a.cfg.Catalog.ActiveRoles()), nil
 }
 
 // accessResponse returns a response whose users and roles are already encoded. A cluster may have a million tokens,
-// and a message for each would take three times the memory.
-func accessResponse(caller string, users []auth.User, roles []auth.Role) (_ *kvpb.AccessResponse, err error) {
+// and a message for each would take three times the memory and the CPU time.
+func accessResponse(caller string, users []auth.User, roles []auth.Role) *kvpb.AccessResponse {
 	const userBytes, tokenBytes = 80, 22 // about; a buffer that grows would be copied many times
 	size := 0
 	for _, u := range users {
 		size += userBytes + tokenBytes*len(u.Tokens)
 	}
 	encoded := make([]byte, 0, size)
-	add := func(part *kvpb.AccessResponse) { // the lists of concatenated messages are joined
-		if err == nil {
-			encoded, err = proto.MarshalOptions{}.MarshalAppend(encoded, part)
-		}
-	}
-	var tokens []*kvpb.Token // reused for each user
+	var part []byte
 	for _, u := range users {
-		for i, token := range u.Tokens {
-			if i == len(tokens) {
-				tokens = append(tokens, new(kvpb.Token))
-			}
-			tokens[i].Id, tokens[i].CreatedNs = token.ID, token.Created.UnixNano()
-		}
-		add(&kvpb.AccessResponse{Users: []*kvpb.User{{Name: u.Name, Roles: u.Roles, Tokens: tokens[:len(u.Tokens)]}}})
+		part = appendUser(part[:0], u)
+		encoded = appendField(encoded, 1, part)
 	}
 	for _, r := range roles {
-		role := &kvpb.Role{Name: r.Name}
-		for _, g := range r.Grants {
-			role.Grants = append(role.Grants, &kvpb.KeyRange{Keyspace: g.Name, Prefix: g.Prefix, Rights: g.Rights.Names()})
-		}
-		add(&kvpb.AccessResponse{Roles: []*kvpb.Role{role}})
+		part = appendRole(part[:0], r)
+		encoded = appendField(encoded, 2, part)
 	}
 	resp := &kvpb.AccessResponse{You: caller}
 	resp.ProtoReflect().SetUnknown(encoded)
-	return resp, err
+	return resp
+}
+
+// appendUser appends the encoding of a kvpb.User.
+func appendUser(b []byte, u auth.User) []byte {
+	b = appendField(b, 1, u.Name)
+	for _, role := range u.Roles {
+		b = appendField(b, 2, role)
+	}
+	var token []byte
+	for _, t := range u.Tokens {
+		token = appendField(token[:0], 1, t.ID)
+		token = protowire.AppendTag(token, 2, protowire.VarintType)
+		token = protowire.AppendVarint(token, uint64(t.Created.UnixNano()))
+		b = appendField(b, 3, token)
+	}
+	return b
+}
+
+// appendRole appends the encoding of a kvpb.Role.
+func appendRole(b []byte, r auth.Role) []byte {
+	b = appendField(b, 1, r.Name)
+	var grant []byte
+	for _, g := range r.Grants {
+		grant = appendField(grant[:0], 1, g.Name)
+		grant = appendField(grant, 2, g.Prefix)
+		for _, right := range g.Rights.Names() {
+			grant = appendField(grant, 3, right)
+		}
+		b = appendField(b, 2, grant)
+	}
+	return b
+}
+
+// appendField appends a protobuf field that holds a string or an encoded message.
+func appendField[T string | []byte](b []byte, number protowire.Number, value T) []byte {
+	b = binary.AppendUvarint(b, protowire.EncodeTag(number, protowire.BytesType))
+	b = binary.AppendUvarint(b, uint64(len(value)))
+	return append(b, value...)
 }
 
 func (a *Server) noCatalog() error {

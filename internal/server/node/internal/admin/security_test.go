@@ -13,12 +13,12 @@ import (
 
 func TestAccessListsEachUserWithItsOwnTokens(t *testing.T) {
 	token := func(id string) auth.Token { return auth.Token{ID: id, Created: time.Unix(0, 5)} }
-	resp, err := accessResponse("root",
+	resp := accessResponse("root",
 		[]auth.User{{Name: "a", Tokens: []auth.Token{token("1"), token("2")}}, {Name: "b", Roles: []string{"r"}, Tokens: []auth.Token{token("3")}}},
 		[]auth.Role{{Name: "r", Grants: []auth.Grant{{Name: "ks", Prefix: "eu/", Rights: auth.Read}}}})
 	sent, errEncode := proto.Marshal(resp)
 	got := new(kvpb.AccessResponse)
-	if err := errors.Join(err, errEncode, proto.Unmarshal(sent, got)); err != nil {
+	if err := errors.Join(errEncode, proto.Unmarshal(sent, got)); err != nil {
 		t.Fatal(err)
 	}
 	want := &kvpb.AccessResponse{
@@ -39,7 +39,7 @@ func TestAccessAllocatesNothingForAToken(t *testing.T) {
 	for i := range users {
 		users[i].Tokens = make([]auth.Token, 100)
 	}
-	if n := testing.AllocsPerRun(1, func() { _, _ = accessResponse("", users, nil) }); n > 1000 {
+	if n := testing.AllocsPerRun(1, func() { accessResponse("", users, nil) }); n > 1000 {
 		t.Errorf("10,000 tokens took %v allocations", n)
 	}
 }
