@@ -43,7 +43,7 @@ func (c *Catalog) Supersedes(r AccessRestore) bool {
 
 // CheckAccess returns the error that RestoreAccess would return for the current view.
 func (c *Catalog) CheckAccess(ctx context.Context, r AccessRestore) error {
-	_, err := c.planAccess(ctx, r)
+	_, err := c.checkedTable(ctx, c.view.Load(), r)
 	return err
 }
 
@@ -64,30 +64,39 @@ func (c *Catalog) RestoreAccess(ctx context.Context, r AccessRestore) error {
 
 // planAccess returns the puts that the view lacks, roles before users.
 func (c *Catalog) planAccess(ctx context.Context, r AccessRestore) (steps []store.Step, err error) {
+	v := c.view.Load()
+	saved, err := c.checkedTable(ctx, v, r)
+	if err != nil {
+		return nil, err
+	}
+	put := func(key string, record proto.Message) {
+		value, failed := proto.Marshal(record)
+		err = errors.Join(err, failed)
+		steps = append(steps, store.Step{Op: store.Put, Key: key, Value: value})
+	}
+	steps = make([]store.Step, 0, len(saved.Roles)+len(saved.Users))
+	for _, role := range saved.Roles {
+		old, _ := v.access.Role(role.Name)
+		if joined := joinRoles(old, role); !slices.Equal(old.Grants, joined.Grants) {
+			put(rolePrefix+role.Name, roleRecord(joined))
+		}
+	}
+	for _, u := range saved.Users {
+		old, _ := v.access.User(u.Name)
+		if joined := joinUsers(old, u); !equalUsers(old, joined) {
+			put(userPrefix+u.Name, userRecord(joined))
+		}
+	}
+	return steps, err
+}
+
+// checkedTable is savedTable, with an error if the users and roles cannot be added to those of the view.
+func (c *Catalog) checkedTable(ctx context.Context, v *view, r AccessRestore) (*auth.Table, error) {
 	saved, err := c.savedTable(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	v := c.view.Load()
-	now := v.access
-	if err := checkNames(v.foreignNames(saved, r.Caller), saved, r.Caller); err != nil {
-		return nil, err
-	}
-	put := func(key string, old, record proto.Message) {
-		value, failed := proto.Marshal(record)
-		if err = errors.Join(err, failed); !proto.Equal(old, record) {
-			steps = append(steps, store.Step{Op: store.Put, Key: key, Value: value})
-		}
-	}
-	for _, role := range saved.Roles {
-		old, _ := now.Role(role.Name)
-		put(rolePrefix+role.Name, roleRecord(old), roleRecord(joinRoles(old, role)))
-	}
-	for _, u := range saved.Users {
-		old, _ := now.User(u.Name)
-		put(userPrefix+u.Name, userRecord(old), userRecord(joinUsers(old, u)))
-	}
-	return steps, err
+	return saved, checkNames(v.foreignNames(saved, r.Caller), saved, r.Caller)
 }
 
 // savedTable returns the saved users and roles, with the IDs that their keyspaces have in this cluster.
@@ -183,6 +192,9 @@ func (v *view) foreignNames(saved *auth.Table, caller string) map[string]bool {
 	}
 	for _, role := range v.activeRoles() {
 		same, _ := saved.Role(role.Name)
+		if slices.Equal(role.Grants, same.Grants) {
+			continue
+		}
 		given := rightsByKeys(same)
 		if slices.ContainsFunc(role.Grants, func(g auth.Grant) bool { return g.Rights&^given[keysOf(g)] != 0 }) {
 			names[role.Name] = true
@@ -199,8 +211,11 @@ func equalUsers(a, b auth.User) bool {
 
 // joinRoles returns a role with the rights of both.
 func joinRoles(old, saved auth.Role) auth.Role {
-	joined := auth.Role{Name: saved.Name}
-	positions := make(map[grantKeys]int)
+	if slices.Equal(old.Grants, saved.Grants) {
+		return saved
+	}
+	joined := auth.Role{Name: saved.Name, Grants: make([]auth.Grant, 0, len(saved.Grants))}
+	positions := make(map[grantKeys]int, len(saved.Grants))
 	for _, g := range slices.Concat(old.Grants, saved.Grants) {
 		switch i, found := positions[keysOf(g)]; {
 		case !found:
