@@ -99,11 +99,18 @@ type User struct {
 	Tokens []Token
 }
 
-// Target is what a request concerns: a key, a range of keys, or the whole keyspace.
+// KeyUse is a key of a request, with the rights that the request needs to it.
+type KeyUse struct {
+	Key  string
+	Need Rights
+}
+
+// Target is what a request concerns: a key, several keys, a range of keys, or the whole keyspace.
 type Target struct {
 	Keyspace uint64 // its ID; 0: the cluster
 	Name     string // of the keyspace, for errors
 	Key      string
+	Keys     []KeyUse // only for [Table.FirstDenied]
 	Range    scan.Range
 	AnyKey   bool // a right to any key of the keyspace is enough
 }

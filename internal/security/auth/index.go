@@ -2,6 +2,7 @@ package auth
 
 import (
 	"slices"
+	"sort"
 	"strings"
 )
 
@@ -62,4 +63,51 @@ func (p *prefixesByRight) missing(need Rights, of *Target) Rights {
 		}
 	}
 	return need
+}
+
+// allow removes the rights that the prefixes give from the needs of the uses, which are sorted by key. It returns
+// the uses that still need a right, in the same memory. p may be nil.
+func (p *prefixesByRight) allow(uses []*KeyUse) []*KeyUse {
+	if p == nil {
+		return uses
+	}
+	var needed Rights
+	for _, use := range uses {
+		needed |= use.Need
+	}
+	for bit, prefixes := range p {
+		if needed&(1<<bit) != 0 {
+			allowRight(1<<bit, prefixes, uses)
+		}
+	}
+	return slices.DeleteFunc(uses, func(use *KeyUse) bool { return use.Need == 0 })
+}
+
+// allowRight removes a right from the needs of the uses whose key has one of the prefixes. Both lists are sorted.
+func allowRight(right Rights, prefixes []string, uses []*KeyUse) {
+	for len(uses) > 0 {
+		key := uses[0].Key
+		prefixes = skipWhile(prefixes, func(p string) bool { return p < key[:min(len(p), len(key))] })
+		if len(prefixes) == 0 {
+			return
+		}
+		prefix := prefixes[0]
+		uses = skipWhile(uses, func(use *KeyUse) bool { return use.Key < prefix })
+		rest := skipWhile(uses, func(use *KeyUse) bool { return strings.HasPrefix(use.Key, prefix) })
+		for _, use := range uses[:len(uses)-len(rest)] {
+			use.Need &^= right
+		}
+		prefixes, uses = prefixes[1:], rest
+	}
+}
+
+// skipWhile returns the list without the elements that match, which must all be at its beginning. It is an
+// exponential search: skipping n elements takes O(log n) steps, however long the list is.
+func skipWhile[E any](list []E, match func(E) bool) []E {
+	step := 1
+	for step <= len(list) && match(list[step-1]) {
+		list = list[step:]
+		step *= 2
+	}
+	return list[sort.Search(min(step-1, len(list)), func(i int) bool { return !match(list[i]) }):]
 }

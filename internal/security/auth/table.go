@@ -122,6 +122,29 @@ func (t *Table) Missing(user string, need Rights, of Target) Rights {
 	return need
 }
 
+// FirstDenied returns the first of the target's Keys to which the user lacks a right, and the rights that it
+// lacks. They are 0 if there is no such key. It sorts the keys, so that it passes the grants of each role once.
+func (t *Table) FirstDenied(user string, of Target) (key string, missing Rights) {
+	uses := slices.Clone(of.Keys)
+	denied := make([]*KeyUse, len(uses))
+	for i := range uses {
+		denied[i] = &uses[i]
+	}
+	slices.SortFunc(denied, func(a, b *KeyUse) int { return strings.Compare(a.Key, b.Key) })
+	for grants := range t.grantsOf(user) {
+		denied = grants[of.Keyspace].allow(grants[0].allow(denied))
+		if len(denied) == 0 {
+			break
+		}
+	}
+	for _, use := range uses {
+		if use.Need != 0 {
+			return use.Key, use.Need
+		}
+	}
+	return "", 0
+}
+
 // LeastGrant returns the narrowest grant to the user's own role that gives the missing rights to the target. A grant
 // replaces the one with the same keys, so it includes the rights of that one. Its prefix has only printable characters.
 func (t *Table) LeastGrant(user string, missing Rights, of Target) Grant {

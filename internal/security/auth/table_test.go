@@ -2,6 +2,7 @@ package auth
 
 import (
 	"fmt"
+	"math/bits"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -44,6 +45,42 @@ func TestIndexAgreesWithCheckingEachGrant(t *testing.T) {
 				t.Fatalf("with %+v, %#v lacks %q, want %q", roles, of, got, want)
 			}
 		}
+		of := Target{Keyspace: random.Uint64N(3)}
+		for range random.IntN(20) {
+			of.Keys = append(of.Keys, KeyUse{Key: word(), Need: random.N(All + 1)})
+		}
+		checkFirstDenied(t, table, "r0", of)
+	}
+}
+
+// checkFirstDenied compares FirstDenied with a check of each key, for each tail of the keys.
+func checkFirstDenied(t *testing.T, table *Table, user string, of Target) {
+	t.Helper()
+	var want KeyUse
+	for i, use := range slices.Backward(of.Keys) {
+		if missing := table.Missing(user, use.Need, Target{Keyspace: of.Keyspace, Key: use.Key}); missing != 0 {
+			want = KeyUse{use.Key, missing}
+		}
+		if key, missing := table.FirstDenied(user, Target{Keyspace: of.Keyspace, Keys: of.Keys[i:]}); (KeyUse{key, missing}) != want {
+			t.Fatalf("with %+v, %q of %q lacks %q, want %q", table.Roles, key, of.Keys[i:], missing, want)
+		}
+	}
+}
+
+func TestSkippingTakesLogarithmicSteps(t *testing.T) {
+	list := make([]int, 1000)
+	for i := range list {
+		list[i] = i
+	}
+	for n := range len(list) + 1 {
+		steps := 0
+		rest := skipWhile(list, func(i int) bool {
+			steps++
+			return i < n
+		})
+		if len(rest) != len(list)-n || steps > 2*bits.Len(uint(n))+1 {
+			t.Fatalf("skipping %d elements took %d steps, and left %d", n, steps, len(rest))
+		}
 	}
 }
 
@@ -82,16 +119,14 @@ func BenchmarkKeysOfAFullLease(b *testing.B) {
 			roles[i] = largeRole(fmt.Sprint("r", i), 32)
 			user.Roles = append(user.Roles, roles[i].Name)
 		}
-		table, keys := NewTable([]User{user}, roles), make([]string, 4096)
+		table, keys := NewTable([]User{user}, roles), make([]KeyUse, 4096)
 		for i := range keys {
-			keys[i] = roles[count-1].Grants[i%1000].Prefix + strings.Repeat("k", 3000)
+			keys[i] = KeyUse{roles[count-1].Grants[i%1000].Prefix + strings.Repeat("k", 3000), Write}
 		}
 		b.Run(fmt.Sprint("roles=", count), func(b *testing.B) {
 			for b.Loop() {
-				for _, key := range keys {
-					if table.Missing("alice", Write, Target{Keyspace: 7, Key: key}) != 0 {
-						b.Fatal("denied")
-					}
+				if _, missing := table.FirstDenied("alice", Target{Keyspace: 7, Keys: keys}); missing != 0 {
+					b.Fatal("denied")
 				}
 			}
 		})

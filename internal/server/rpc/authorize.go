@@ -21,7 +21,7 @@ import (
 
 // authorize is the one place that decides whether a request is served. It returns nil if the caller
 // has the rights to the target. Other nodes have all rights, and name the user for whom they ask, if
-// there is one.
+// there is one. A target with Keys has the needed rights of each.
 func (c *Config) authorize(ctx context.Context, user string, need auth.Rights, of auth.Target) error {
 	if c.Access == nil {
 		return nil
@@ -30,7 +30,7 @@ func (c *Config) authorize(ctx context.Context, user string, need auth.Rights, o
 	if who.err != nil {
 		return who.err
 	}
-	if need != 0 {
+	if need != 0 || len(of.Keys) > 0 {
 		if err := c.checkExpelled(who); err != nil {
 			return err
 		}
@@ -46,7 +46,7 @@ func (c *Config) authorize(ctx context.Context, user string, need auth.Rights, o
 		t = who.tableAtStart
 	}
 	switch known := false; {
-	case t == nil && need == 0 && who.claim == nil:
+	case t == nil && need == 0 && len(of.Keys) == 0 && who.claim == nil:
 		return nil // the caller has a certificate, and must learn why the node is not ready
 	case t == nil:
 		return errNoAccess
@@ -61,7 +61,11 @@ func (c *Config) authorize(ctx context.Context, user string, need auth.Rights, o
 			return unauthenticated("the cluster has no user "+format.Quote(user), "kvctl user add "+format.ShellWord(user)+", run by an administrator")
 		}
 	}
-	if missing := t.Missing(user, need, of); missing != 0 {
+	missing := t.Missing(user, need, of)
+	if missing == 0 && len(of.Keys) > 0 {
+		of.Key, missing = t.FirstDenied(user, of)
+	}
+	if missing != 0 {
 		return denied(t, user, missing, of)
 	}
 	return nil
@@ -153,17 +157,13 @@ func (s *kv) authorizeWrite(ctx context.Context, at *place, user string, c *stor
 // right to read.
 func (s *kv) authorizeKeys(ctx context.Context, at *place, user string, c *store.Command) error {
 	of := at.target()
-	allow := func(key string, need auth.Rights) error {
-		of.Key = key
-		return s.cfg.authorize(ctx, user, need, of)
-	}
 	need := rightsOf(c.Op)
 	switch {
 	case c.Op == store.Transact:
-		return eachKey(c.Txn, allow)
+		return s.authorizeUses(ctx, at, user, usesOf(c.Txn))
 	case c.Op.Has(store.OpChangesRange):
 		of.Range = scan.RangeOf(store.Query{Prefix: c.Prefix})
-		return cmp.Or(s.cfg.authorize(ctx, user, need, of), eachKey(c.Txn, allow))
+		return cmp.Or(s.cfg.authorize(ctx, user, need, of), s.authorizeUses(ctx, at, user, usesOf(c.Txn)))
 	case c.Op.Has(store.OpNeedsWrite) && !c.Op.Has(store.OpIsStep):
 		of.AnyKey = true // sessions and leases have no keys of their own
 		return s.cfg.authorize(ctx, user, need, of)
@@ -171,7 +171,8 @@ func (s *kv) authorizeKeys(ctx context.Context, at *place, user string, c *store
 	if c.If.Kind != store.Always {
 		need |= auth.Read
 	}
-	err := allow(c.Key, need)
+	of.Key = c.Key
+	err := s.cfg.authorize(ctx, user, need, of)
 	if !c.Enqueue {
 		return err
 	}
@@ -184,22 +185,32 @@ func (s *kv) authorizeKeys(ctx context.Context, at *place, user string, c *store
 	return cmp.Or(s.cfg.authorize(ctx, user, need, queue), err)
 }
 
-// eachKey calls allow with each key of a transaction until it returns an error.
-func eachKey(t *store.Txn, allow func(key string, need auth.Rights) error) error {
+// authorizeUses checks several keys at once, if there are any.
+func (s *kv) authorizeUses(ctx context.Context, at *place, user string, uses []auth.KeyUse) error {
+	if len(uses) == 0 {
+		return nil
+	}
+	of := at.target()
+	of.Keys = uses
+	return s.cfg.authorize(ctx, user, 0, of)
+}
+
+// usesOf returns each key of a transaction, with the rights that it needs.
+func usesOf(t *store.Txn) []auth.KeyUse {
 	if t == nil {
 		return nil // the replica refuses a command that needs one
 	}
+	uses := make([]auth.KeyUse, 0, len(t.If)+len(t.Then)+len(t.Else))
 	for _, c := range t.If {
-		if err := allow(c.Key, auth.Read); err != nil || mutant.M53 {
-			return err
-		}
+		uses = append(uses, auth.KeyUse{Key: c.Key, Need: auth.Read})
 	}
 	for _, step := range slices.Concat(t.Then, t.Else) {
-		if err := allow(step.Key, rightsOf(step.Op)); err != nil || mutant.M53 {
-			return err
-		}
+		uses = append(uses, auth.KeyUse{Key: step.Key, Need: rightsOf(step.Op)})
 	}
-	return nil
+	if mutant.M53 {
+		return uses[:min(len(uses), 1)]
+	}
+	return uses
 }
 
 // Audited is an administrative call that was served or refused.
@@ -354,11 +365,11 @@ func (s *kv) authorizeLeases(ctx context.Context, at *place, user string, leases
 				Msg: fmt.Sprintf("the transaction uses leases without an owner that have more than %d keys, which is the limit", maxLeasedKeys),
 			}
 		}
-		refused := owner != "" && owner != leaseOwner(ctx, user)
-		of := at.target()
-		for _, of.Key = range keys {
-			refused = refused || s.cfg.authorize(ctx, user, auth.Write, of) != nil
+		uses := make([]auth.KeyUse, len(keys))
+		for i, key := range keys {
+			uses[i] = auth.KeyUse{Key: key, Need: auth.Write}
 		}
+		refused := (owner != "" && owner != leaseOwner(ctx, user)) || s.authorizeUses(ctx, at, user, uses) != nil
 		if refused { // without the keys, which the caller may not know
 			return &store.Error{Code: store.Denied, Msg: fmt.Sprintf("lease %d belongs to another user", id), Try: "a lease of your own"}
 		}

@@ -21,7 +21,7 @@ const (
 	maxUsers     = 10_000
 	maxRoles     = 2 * maxUsers // each user may have a role of its own name
 	maxTokens    = 100          // of a user
-	maxUserRoles = 100          // besides its own; each is searched for each key of a request
+	maxUserRoles = 100          // besides its own; each is searched for each request
 	maxGrants    = 1000
 )
 
