@@ -89,7 +89,10 @@ func (j *janitor) expire(ctx context.Context, list []kvstate.Deadline, epoch uin
 	defer cancel()
 	done := make([]<-chan outcome, len(list))
 	for i, d := range list {
-		done[i] = j.proposer.enqueue(&logpb.Command{Op: logpb.Command_OP_EXPIRE, Lease: d.Lease, Renewals: d.Renewals, Epoch: epoch})
+		command := &logpb.Command{Op: logpb.Command_OP_EXPIRE, Lease: d.Lease, Renewals: d.Renewals, Epoch: epoch}
+		if j.machine.Preload(ctx, command) == nil {
+			done[i] = j.proposer.enqueue(command)
+		}
 	}
 	for i, d := range list {
 		if !succeeds(ctx, done[i]) {

@@ -44,6 +44,9 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 	if err := r.machine.SearchDeletions(ctx, command.Txn.GetIf()); err != nil {
 		return result, err
 	}
+	if err := r.machine.Preload(ctx, command); err != nil {
+		return result, err
+	}
 	if c.Op == store.OpenSession {
 		defer r.sessions.reserve(ctx)()
 	}

@@ -229,6 +229,16 @@ func (s *state) loadIndex() (err error) {
 	return err
 }
 
+// hasAll reports whether no key has to be searched in the engine.
+func (x *keyIndex) hasAll() bool {
+	for i := range x.parts {
+		if x.parts[i].lossy {
+			return false
+		}
+	}
+	return x.loaded
+}
+
 // isFull reports whether all parts are lossy.
 func (x *keyIndex) isFull() bool {
 	for i := range x.parts {

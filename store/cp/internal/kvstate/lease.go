@@ -273,9 +273,15 @@ func (v *View) Lease(id uint64) (owner string, keys []string, err error) {
 	if !l.Own && l.Owner != "" {
 		return l.Owner, nil, nil
 	}
+	keys, err = v.attachedKeys(id)
+	return "", keys, err
+}
+
+// attachedKeys returns the keys of a lease.
+func (v *View) attachedKeys(id uint64) (keys []string, err error) {
 	prefix := v.key(keyAttached, string(numberKey(id)))
 	for key := range v.Scan(prefix, v.key(keyAttached, string(numberKey(id+1))), &err) {
 		keys = append(keys, string(key[len(prefix):]))
 	}
-	return "", keys, err
+	return keys, err
 }

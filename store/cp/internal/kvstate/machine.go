@@ -50,6 +50,7 @@ type Machine struct {
 
 	writing chan struct{} // held while the state or the view changes; a mutex would block virtual time
 	broken  bool          // a change has failed, so state may be ahead of the rows; guarded by writing
+	indexed atomic.Bool   // the index has all keys
 	cut     atomic.Uint64 // entries below this index are applied and have left the log
 	sweep   chan struct{} // has room for one; filled when the log or the history was cut, or the state replaced
 
@@ -208,6 +209,7 @@ func (m *Machine) change(do func() error) error {
 	}
 	err := do()
 	m.broken = err != nil
+	m.indexed.Store(m.state.index.hasAll())
 	return err
 }
 
