@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/store"
@@ -14,13 +15,15 @@ import (
 const (
 	maxTables    = 5  // memtables; the last one is empty while writes are stopped
 	maxSublevels = 12 // of level 0
-	lookAgain    = 10 * time.Millisecond
+	// behindSublevels is the number of sublevels from which expensive writes should leave the remaining room to others.
+	behindSublevels = 8
+	lookAgain       = 10 * time.Millisecond
 	// stopPatience is how long writes may be stopped before Admit refuses new ones.
 	stopPatience = time.Second
 )
 
-// stop is a period in which writes are stopped, because the disk works but cannot keep up.
-type stop struct {
+// backlog is a period in which the disk works, but cannot keep up.
+type backlog struct {
 	since time.Time
 	over  chan struct{} // closed when the period ends
 }
@@ -43,6 +46,15 @@ func (e *Engine) Admit() error {
 func (e *Engine) Stopped() <-chan struct{} {
 	if s := e.stopped.Load(); s != nil {
 		return s.over
+	}
+	return nil
+}
+
+// Behind returns a channel that is closed when compactions have caught up, or nil if they are not behind. Writes
+// will be stopped if they fall further behind.
+func (e *Engine) Behind() <-chan struct{} {
+	if b := e.behind.Load(); b != nil {
+		return b.over
 	}
 	return nil
 }
@@ -72,30 +84,36 @@ func (e *Engine) stopWithoutRoom() {
 		return
 	}
 	e.grown = false
-	if e.hasRoom() {
-		return
+	e.checkBacklog(&e.behind, behindSublevels)
+	if e.checkBacklog(&e.stopped, maxSublevels) {
+		e.stalls.Add(1)
 	}
-	e.stalls.Add(1)
-	s := &stop{since: time.Now(), over: make(chan struct{})}
-	e.stopped.Store(s)
-	go e.resume(s)
 }
 
-// resume waits until there is room, and then lets writes continue.
-func (e *Engine) resume(s *stop) {
-	for !e.hasRoom() {
+// checkBacklog begins a backlog in current unless there is room or one has begun, and reports whether it did.
+func (e *Engine) checkBacklog(current *atomic.Pointer[backlog], sublevels int32) bool {
+	if current.Load() != nil || e.hasRoom(sublevels) {
+		return false
+	}
+	current.Store(&backlog{since: time.Now(), over: make(chan struct{})})
+	go e.endBacklog(current, sublevels)
+	return true
+}
+
+// endBacklog waits until there is room, and then ends the current backlog.
+func (e *Engine) endBacklog(current *atomic.Pointer[backlog], sublevels int32) {
+	for !e.hasRoom(sublevels) {
 		select {
 		case <-time.After(lookAgain):
 		case <-e.down:
-			e.stopped.Store(nil) // from now on writes return the engine's error
+			current.Store(nil) // from now on writes return the engine's error
 			return
 		}
 	}
-	e.stopped.Store(nil)
-	close(s.over)
+	close(current.Swap(nil).over)
 }
 
-func (e *Engine) hasRoom() bool {
+func (e *Engine) hasRoom(sublevels int32) bool {
 	e.life.RLock()
 	defer e.life.RUnlock()
 	if e.closed {
@@ -104,6 +122,6 @@ func (e *Engine) hasRoom() bool {
 	m := e.db.Metrics()
 	// Many sublevels in level 0 count only while Pebble is compacting. Otherwise they need no
 	// compaction.
-	compacting := m.Levels[0].Sublevels >= maxSublevels && m.Compact.NumInProgress > 0
+	compacting := m.Levels[0].Sublevels >= sublevels && m.Compact.NumInProgress > 0
 	return m.MemTable.Size < maxTables*e.cfg.MemTable && !compacting
 }

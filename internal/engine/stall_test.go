@@ -61,6 +61,9 @@ func TestStoppedWriteEndsWhenTheDiskFails(t *testing.T) {
 			if err := e.Admit(); !errors.Is(err, store.Overloaded) || store.AsError(err).RetryAfter <= 0 {
 				t.Errorf("%s: another write is admitted with %v", work, err)
 			}
+			if e.Behind() == nil {
+				t.Errorf("%s: the engine is not behind", work)
+			}
 			close(disk.end)
 			synctest.Wait()
 			if err := e.Admit(); err != nil {

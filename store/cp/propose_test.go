@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/stall"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -99,6 +100,39 @@ func TestEntryWaitsOnlyForCallersWhoAreExpected(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestExpensiveCommandsSlowDownWhileTheEngineIsBehind(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		caughtUp := make(chan struct{})
+		r := &proposer{queue: newQueue(nil), expensive: newQueue(nil), behind: func() <-chan struct{} {
+			if wake.Closed(caughtUp) {
+				return nil
+			}
+			return caughtUp
+		}}
+		began := time.Now()
+		want := func(from *queue, at time.Duration) {
+			t.Helper()
+			r.awaitCommand()
+			if r.from != from || time.Since(began) != at {
+				t.Fatalf("an entry (expensive: %v) begins after %v, want %v", r.from == r.expensive, time.Since(began), at)
+			}
+			r.first = nil
+		}
+		for range 4 {
+			r.expensive.Put(new(pending))
+		}
+		want(r.expensive, 0)
+		for range 2 {
+			r.queue.Put(new(pending))
+			want(r.queue, 0)
+		}
+		want(r.expensive, expensivePause)
+		time.AfterFunc(time.Millisecond, func() { close(caughtUp) })
+		want(r.expensive, expensivePause+time.Millisecond)
+		want(r.expensive, expensivePause+time.Millisecond)
+	})
 }
 
 func TestLeaderClockGoesOnAtTheMonotonicPace(t *testing.T) {
