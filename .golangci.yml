@@ -48,8 +48,8 @@ linters:
         replicas:
           files: ["!$test", "!${config-path}/{store/ap,store/cp,internal/server/node}/**"]
           deny:
-            - {pkg: github.com/dialkv/dialkv/store/ap, desc: "only a node hosts replicas; others use the interfaces of package store"}
-            - {pkg: github.com/dialkv/dialkv/store/cp, desc: "only a node hosts replicas; others use the interfaces of package store"}
+            - {pkg: github.com/dialkv/dialkv/store/ap, desc: "only a node hosts replicas; others use the interfaces of package contract"}
+            - {pkg: github.com/dialkv/dialkv/store/cp, desc: "only a node hosts replicas; others use the interfaces of package contract"}
         engine:
           files: ["!$test", "!${config-path}/{store/ap,store/cp,internal/server/node,internal/ops,jepsen-lite/lab,jepsen-lite/nemesis}/**"]
           deny:
@@ -85,7 +85,7 @@ linters:
             - {pkg: github.com/dialkv/dialkv/, desc: "this package imports nothing of dialkv"}
         checkers:
           list-mode: lax
-          files: ["${config-path}/jepsen-lite/{check,history,isolation,jepsen,internal/linearize}/**", "!$test"]
+          files: ["${config-path}/jepsen-lite/{check,history,jepsen,internal/isolation,internal/linearize}/**", "!$test"]
           allow: [github.com/dialkv/dialkv/jepsen-lite, github.com/dialkv/dialkv/store$, github.com/dialkv/dialkv/internal/testing/mutant, github.com/dialkv/dialkv/internal/text/textfile]
           deny:
             - {pkg: github.com/dialkv/dialkv/, desc: "a checker shares no code with the store that it judges"}
@@ -140,7 +140,7 @@ linters:
         text: "exported (const|method) |should be of the form"
       # A test asserts what an error is, not what it wraps.
       - linters: [errorlint]
-        path: "_test\\.go$|^store/storetest/"
+        path: "_test\\.go$|^internal/testing/storetest/"
 
 formatters:
   enable:

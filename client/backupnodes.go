@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
@@ -186,7 +187,7 @@ func (b *backupNodes) order(ks *shard.Keyspace, group store.GroupID, leaderFirst
 func (c *Client) refresh(ctx context.Context, k *shard.Keyspace) (exists bool) {
 	ctx, cancel := context.WithTimeout(ctx, backupConnect)
 	defer cancel()
-	if k.ID == store.CatalogKeyspace {
+	if k.ID == contract.CatalogKeyspace {
 		_ = c.contact(ctx, "") // if no node answers, the known members are asked again
 		return true
 	}
@@ -217,7 +218,7 @@ func (b *backupNodes) unary(ctx context.Context, ks shard.Keyspace, n uint32, me
 
 // catalog is unary for the group of the catalog.
 func (b *backupNodes) catalog(ctx context.Context, method string, request, response proto.Message) error {
-	return b.unary(ctx, shard.Keyspace{ID: store.CatalogKeyspace}, 0, method, request, response)
+	return b.unary(ctx, shard.Keyspace{ID: contract.CatalogKeyspace}, 0, method, request, response)
 }
 
 // union returns the names that are in a or b, in order.

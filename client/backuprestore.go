@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/backup/archive"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -62,7 +63,7 @@ func (cfg RestoreConfig) checkAs() error {
 	case backup.IsStaging(cfg.As):
 		return invalid("the name "+cfg.As+" is reserved for unfinished restores", "another name")
 	}
-	return store.CheckName("keyspace", cfg.As)
+	return contract.CheckName("keyspace", cfg.As)
 }
 
 // RestoredBackup is the result of RestoreBackup.

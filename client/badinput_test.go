@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -317,7 +318,7 @@ func TestListThatCannotBeServedSaysWhy(t *testing.T) {
 func TestPanicInAWatchLeavesNothingBehind(t *testing.T) {
 	world(t, store.CP, func(t *testing.T, w *cluster) {
 		f := w.feed()
-		w.nodes["n1"].watch = func(context.Context, store.WatchQuery) (store.Changes, error) { panic("a bug") }
+		w.nodes["n1"].watch = func(context.Context, store.WatchQuery) (contract.Changes, error) { panic("a bug") }
 		ks, _ := w.near(nil)
 		watch, err := ks.Watch(t.Context(), store.WatchQuery{Prefix: "k"})
 		must(t, err)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -57,7 +58,7 @@ func (k *Keyspace) GetMulti(ctx context.Context, keys []string, opts ...Option) 
 		return nil, err
 	}
 	for i, key := range keys {
-		if err := (store.Query{Key: key, Level: o.level, Bound: o.bound}).Check(); err != nil {
+		if err := contract.CheckQuery(store.Query{Key: key, Level: o.level, Bound: o.bound}); err != nil {
 			return nil, numbered("key", i, err)
 		}
 	}
@@ -238,7 +239,7 @@ func checkBatch(commands []store.Command, o options) error {
 		if err := o.write.addTo(&c); err != nil {
 			return numbered("command", i, err)
 		}
-		if err := c.Check(); err != nil {
+		if err := contract.CheckCommand(c); err != nil {
 			return numbered("command", i, err)
 		}
 		fields := seen[c.Key]

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -281,7 +282,7 @@ func TestWriteWaitsForABusyLeader(t *testing.T) {
 						select {
 						case disk <- struct{}{}:
 						case <-ctx.Done():
-							return store.Result{}, store.Expired(ctx, "the log")
+							return store.Result{}, contract.Expired(ctx, "the log")
 						}
 						defer func() { <-disk }()
 						began++

@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
@@ -119,7 +120,7 @@ func (c *Client) Keyspaces(ctx context.Context) ([]KeyspaceConfig, error) {
 	}
 	var out []KeyspaceConfig
 	for _, k := range t.Keyspaces {
-		if k.ID != store.CatalogKeyspace {
+		if k.ID != contract.CatalogKeyspace {
 			out = append(out, configOf(k))
 		}
 	}
@@ -218,8 +219,8 @@ func (c *Client) changeCatalog(ctx context.Context, op, keyspace, method string,
 	if err := c.contact(ctx, ""); err != nil {
 		return "", c.Keyspace(keyspace).explain(err)
 	}
-	catalog, _ := c.router.Topology().KeyspaceByID(store.CatalogKeyspace)
-	k := c.newCall(call.CatalogChange, op, &catalog, store.CatalogGroup)
+	catalog, _ := c.router.Topology().KeyspaceByID(contract.CatalogKeyspace)
+	k := c.newCall(call.CatalogChange, op, &catalog, contract.CatalogGroup)
 	if c.cfg.At != "" {
 		k.Pick = func([]string) []string { return []string{c.cfg.At} }
 	}
@@ -253,7 +254,7 @@ func leadsCatalog(ctx context.Context, cc *transport.Conn, node string) (transpo
 		return transport.Unsent, transport.AsRead(err)
 	}
 	for _, r := range s.GetReplicas() {
-		if r.GetGroup() == store.CatalogGroup.String() && r.GetLeader() != node {
+		if r.GetGroup() == contract.CatalogGroup.String() && r.GetLeader() != node {
 			return transport.Answered, &store.Error{Code: store.NotLeader, Node: node, Leader: r.GetLeader()}
 		}
 	}

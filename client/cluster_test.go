@@ -17,6 +17,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -64,7 +65,7 @@ type node struct {
 	write    func(ctx context.Context, c store.Command) (store.Result, error)
 	read     func(ctx context.Context, q store.Query) (store.Page, error)
 	scan     func(group store.GroupID, q store.Query) (store.Page, error) // of ranges, if it is not nil
-	watch    func(ctx context.Context, q store.WatchQuery) (store.Changes, error)
+	watch    func(ctx context.Context, q store.WatchQuery) (contract.Changes, error)
 	catalog  func(name string) error // of a keyspace that the topology does not hold
 	named    func()                  // when somebody asks for a keyspace by its name alone
 	save     func(s sending) error
@@ -290,7 +291,7 @@ type replica struct {
 	group store.GroupID
 }
 
-func (r replica) Watch(ctx context.Context, q store.WatchQuery) (store.Changes, error) {
+func (r replica) Watch(ctx context.Context, q store.WatchQuery) (contract.Changes, error) {
 	if r.watch == nil {
 		return nil, store.Unsupported
 	}
@@ -327,7 +328,7 @@ func (r replica) Write(ctx context.Context, c store.Command) (store.Result, erro
 }
 
 func (r replica) ReachesMajority() bool         { return !r.electing.Load() }
-func (r replica) Status() store.Status          { return store.Status{} }
+func (r replica) Status() contract.Status       { return contract.Status{} }
 func (r replica) Run(ctx context.Context) error { <-ctx.Done(); return nil }
 
 func revision(n uint64) store.Entry { return token.EncodeEntry([]token.Component{{N: n}}) }

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -46,7 +47,7 @@ func (k *Keyspace) DeletePrefix(ctx context.Context, prefix string, opts ...Opti
 	defer k.describe(&err, store.Call{Name: "delete", Key: prefix + "*", Write: true})
 	d := &prefixDelete{k: k.unrecorded(), command: store.Command{Op: store.DeletePrefix, Prefix: prefix}}
 	d.deleted, d.opts = newKeyCounter(opts)
-	if err := d.command.Check(); err != nil {
+	if err := contract.CheckCommand(d.command); err != nil {
 		return PrefixResult{}, err
 	}
 	o, err := k.unconditionalOptions(ctx, d.opts)

@@ -12,10 +12,11 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/testing/storetest"
 	"github.com/dialkv/dialkv/store"
-	"github.com/dialkv/dialkv/store/storetest"
 )
 
 func putMany(t *testing.T, ks *client.Keyspace, prefix string, n int) {
@@ -69,7 +70,7 @@ func onFirstDelete(t *testing.T, ks *client.Keyspace, prefix string, f func()) (
 
 // modelled serves the cp keyspace from a model with 800 keys, as nodes that count all at once would.
 // intercept may refuse a write, and may use the model.
-func modelled(t *testing.T, w *cluster, intercept func(model store.Replica, c store.Command) error) store.Replica {
+func modelled(t *testing.T, w *cluster, intercept func(model contract.Replica, c store.Command) error) contract.Replica {
 	t.Helper()
 	model := storetest.NewModel(store.CP, 0)
 	for i := range 800 {
@@ -108,7 +109,7 @@ func TestDeletePrefixGoesKeyByKeyUntilTheUpgradeIsFinished(t *testing.T) {
 	for version, refusal := range map[clusterversion.Version]store.Code{1: store.Invalid, 2: store.Unsupported} {
 		world(t, store.CP, func(t *testing.T, w *cluster) {
 			w.setVersion(version, 0)
-			model := modelled(t, w, func(model store.Replica, c store.Command) (err error) {
+			model := modelled(t, w, func(model contract.Replica, c store.Command) (err error) {
 				if c.Op == store.DeletePrefix {
 					return refusal
 				}
@@ -131,7 +132,7 @@ func TestDeletePrefixGoesKeyByKeyUntilTheUpgradeIsFinished(t *testing.T) {
 
 func TestCountListsTheKeysIfANodeCannotCountThemInTime(t *testing.T) {
 	world(t, store.CP, func(t *testing.T, w *cluster) {
-		modelled(t, w, func(store.Replica, store.Command) error { return nil })
+		modelled(t, w, func(contract.Replica, store.Command) error { return nil })
 		if n, err := w.keyspace().Count(t.Context(), store.Query{Prefix: "old/"}); n != 800 || err != nil {
 			t.Errorf("got %d, %v", n, err)
 		}
@@ -221,7 +222,7 @@ func TestDeletePrefixFindsTheGroupsOfALaterKeyspace(t *testing.T) {
 		if r, err := stale.DeletePrefix(t.Context(), "old/"); err != nil || r.Deleted != 30 {
 			t.Errorf("got %+v, %v", r, err)
 		}
-		_, err := c.Client().Keyspace(store.CatalogName).DeletePrefix(t.Context(), "k")
+		_, err := c.Client().Keyspace(contract.CatalogName).DeletePrefix(t.Context(), "k")
 		wantCode(t, err, store.Denied)
 		_, err = stale.Get(t.Context(), "k", client.OnProgress(func(uint64) {}))
 		wantCode(t, err, store.Invalid)

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
@@ -11,7 +12,7 @@ import (
 // describe notes in a non-nil error which call the application has made. A call that consists of others
 // replaces their description.
 func (k *Keyspace) describe(err *error, call store.Call) {
-	if *err == nil || k.name == store.CatalogName {
+	if *err == nil || k.name == contract.CatalogName {
 		return
 	}
 	e := storeerr.Copy(*err)

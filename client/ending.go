@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client/internal/call"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
@@ -85,12 +86,12 @@ func causeOf(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", err, cause)
 }
 
-// expired is store.Expired for a context of the application, which may also have been canceled.
+// expired is contract.Expired for a context of the application, which may also have been canceled.
 func expired(ctx context.Context, waitedFor string) *store.Error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return &store.Error{Code: store.Canceled, Cause: causeOf(ctx)}
 	}
-	return call.TimedOut(store.Expired(ctx, waitedFor))
+	return call.TimedOut(contract.Expired(ctx, waitedFor))
 }
 
 // whileOpen returns a context that also ends when Close begins. The caller must call cancel.
@@ -107,7 +108,7 @@ func (c *Client) pause(ctx context.Context, d time.Duration) error {
 	case <-time.After(d):
 	case <-c.tasks.Context().Done():
 	case <-ctx.Done():
-		return store.Expired(ctx, "another attempt")
+		return contract.Expired(ctx, "another attempt")
 	}
 	if c.tasks.Closed() {
 		return c.endedError()

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -22,7 +23,7 @@ func TestGetsThatDifferShareNoCall(t *testing.T) {
 	var c Client
 	var s Session
 	for _, get := range []store.Query{{Key: "k", Level: store.Eventual}, {Key: "k", Level: store.Bounded, Bound: time.Second}} {
-		if get.Check() != nil || !c.shared(&get) {
+		if contract.CheckQuery(get) != nil || !c.shared(&get) {
 			t.Fatalf("%+v is not shared", get)
 		}
 		for field := range reflect.TypeFor[store.Query]().Fields() {
@@ -31,7 +32,7 @@ func TestGetsThatDifferShareNoCall(t *testing.T) {
 			}
 			other := get
 			changeField(t, reflect.ValueOf(&other).Elem().FieldByIndex(field.Index))
-			if other.Check() == nil && c.shared(&other) && s.flightKey(store.GroupID{}, &other, nil) == s.flightKey(store.GroupID{}, &get, nil) {
+			if contract.CheckQuery(other) == nil && c.shared(&other) && s.flightKey(store.GroupID{}, &other, nil) == s.flightKey(store.GroupID{}, &get, nil) {
 				t.Errorf("%v gets that differ in Query.%s share a response; add the field to flightKey, Client.shared or irrelevantToGets", get.Level, field.Name)
 			}
 		}

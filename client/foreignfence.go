@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -27,7 +28,7 @@ func (k *Keyspace) explainFence(ctx context.Context, f Fence, err error) error {
 	search, ctx := errgroup.WithContext(ctx)
 	search.SetLimit(fenceSearchCalls)
 	for _, other := range k.c.router.Topology().Keyspaces {
-		if other.Mode != store.CP || other.Name == k.name || other.ID == store.CatalogKeyspace {
+		if other.Mode != store.CP || other.Name == k.name || other.ID == contract.CatalogKeyspace {
 			continue
 		}
 		search.Go(func() error {

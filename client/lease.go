@@ -10,9 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/realtime"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
@@ -68,7 +70,7 @@ func checkPlace(key string) error {
 	if key == "" {
 		return nil
 	}
-	return store.CheckKey(key)
+	return contract.CheckKey(key)
 }
 
 // ID returns the revision that granted the lease. It is unique within the group.
@@ -104,7 +106,7 @@ func (l *Lease) Expires() time.Time {
 // Remaining returns how long the lease is certain to live; 0 if it may have expired. It includes the time that the
 // machine was suspended. A wall clock that is set forward shortens it.
 func (l *Lease) Remaining() time.Duration {
-	return max(0, -store.Elapsed(l.Expires(), time.Now()))
+	return max(0, -realtime.Elapsed(l.Expires(), time.Now()))
 }
 
 // renewed notes the answer to a request that was sent at that time. Answers may arrive out of order.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
@@ -161,7 +162,7 @@ func queuePrefix(kind, name string) (string, error) {
 	if !shard.Tagged(prefix) || name == "" {
 		return "", invalid(fmt.Sprintf("the name %.60q cannot be a {tag}", name), "a name that is not empty and does not begin with a brace")
 	}
-	return prefix, store.CheckKey(prefix)
+	return prefix, contract.CheckKey(prefix)
 }
 
 // has reports whether a key with the prefix is a candidate of this queue. The keys of a queue with a
@@ -246,11 +247,11 @@ func (q queue) enqueueWhenAdmitted(ctx context.Context, value []byte, ttl time.D
 // enqueue takes a place at the end of the queue. The caller must release or abandon it, and have a hold on the client's
 // clean-ups until then or until it returns the place to the application.
 func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*queuePlace, standing, error) {
-	if err := store.CheckTTL(ttl); err != nil {
+	if err := contract.CheckTTL(ttl); err != nil {
 		return nil, standing{}, err
 	}
 	if err := q.k.c.cleanups.Admit(ctx, q.group()); err != nil {
-		return nil, standing{}, q.k.c.forCaller(ctx, store.Expired(ctx, "earlier candidates of this client to leave their queues"))
+		return nil, standing{}, q.k.c.forCaller(ctx, contract.Expired(ctx, "earlier candidates of this client to leave their queues"))
 	}
 	key, sent := q.newKey(), time.Now()
 	put := store.Command{Op: store.Put, Key: key, Value: value, TTL: ttl, Enqueue: true}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/needs"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -238,7 +239,7 @@ func (m *Mirror) load(ctx context.Context, n uint32, session *Session) error {
 	}
 	c := m.k.c
 	if !deadline.Acquire(ctx, c.rescans) {
-		return c.forCaller(ctx, store.Expired(ctx, "the scans of other mirrors"))
+		return c.forCaller(ctx, contract.Expired(ctx, "the scans of other mirrors"))
 	}
 	defer func() { <-c.rescans }()
 	_, hasDeadline := ctx.Deadline()

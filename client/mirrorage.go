@@ -6,9 +6,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/realtime"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -81,7 +83,7 @@ func (m *Mirror) Age() time.Duration {
 	defer m.mu.RUnlock()
 	oldest, now := time.Duration(0), time.Now()
 	for _, g := range m.groups {
-		age, known := store.Age(g.at.time, now)
+		age, known := realtime.Age(g.at.time, now)
 		if !known || g.at.time.IsZero() {
 			return math.MaxInt64
 		}
@@ -119,7 +121,7 @@ func (m *Mirror) mark(ctx context.Context, n uint32) error {
 	select {
 	case <-r.done:
 	case <-ctx.Done():
-		return store.Expired(ctx, "the state of the group")
+		return contract.Expired(ctx, "the state of the group")
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -301,7 +302,7 @@ func (o *writeOptions) addLife(c *store.Command) error {
 	}
 	if o.ttl != nil {
 		c.TTL = *o.ttl
-		return store.CheckKeyTTL(c.TTL) // a TTL of zero would mean none
+		return contract.CheckKeyTTL(c.TTL) // a TTL of zero would mean none
 	}
 	return nil
 }

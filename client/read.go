@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/needs"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -43,7 +44,7 @@ func (k *Keyspace) readInto(ctx context.Context, r *groupRead) (err error) {
 	q, o := &r.query, &r.options
 	k.setLevel(q, o)
 	defer k.describeRead(&err, q)
-	if err := cmp.Or(q.Check(), checkBounds(q.Key, q.To, q.Prefix, q.Page)); err != nil {
+	if err := cmp.Or(contract.CheckQuery(*q), checkBounds(q.Key, q.To, q.Prefix, q.Page)); err != nil {
 		return err
 	}
 	if o.shard != nil && !q.Scan() {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/dialkv/dialkv/client/internal/route"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -119,14 +120,14 @@ func fenced(f Fence, c store.Command) (store.Command, error) {
 	}
 	if c.Op == store.DeletePrefix && c.Txn == nil {
 		c.Txn = &store.Txn{If: []store.Compare{CreatedAt(f.Key, f.Revision)}}
-		return c, c.Check()
+		return c, contract.CheckCommand(c)
 	}
 	t, err := fencedTxnOf(f, c)
 	if err != nil {
 		return c, err
 	}
 	out := store.Command{Op: store.Transact, Txn: t}
-	return out, out.Check()
+	return out, contract.CheckCommand(out)
 }
 
 // result converts the result of what fenced has returned to one of the command.
@@ -158,7 +159,7 @@ func fencedTxnOf(f Fence, c store.Command) (*store.Txn, error) {
 		t.If = append(t.If, c.Txn.If...)
 		t.Then = c.Txn.Then
 		t.Else = append(append(t.Else, c.Txn.Else...), GetStep(f.Key))
-	case c.Op.Has(store.OpIsStep | store.OpNeedsWrite):
+	case contract.Has(c.Op, contract.OpIsStep|contract.OpNeedsWrite):
 		if c.Context != nil || c.Blind || c.InheritExpiry || c.Field != "" || c.W != store.WDefault {
 			return nil, invalid("a fenced write has no w, no context, no inherited expiry time and no member or field, and is not blind", "")
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -114,7 +115,7 @@ func (c *Client) wholeToken(ctx context.Context, s *Session) ([]byte, error) {
 			select {
 			case <-running:
 			case <-ctx.Done():
-				return nil, store.Expired(ctx, "the session to be shortened")
+				return nil, contract.Expired(ctx, "the session to be shortened")
 			}
 		}
 	}
@@ -250,13 +251,13 @@ func (c *Client) askAboutSession(ctx context.Context, op, method string, tok *to
 			return err
 		}
 	}
-	catalog, ok := c.router.Topology().KeyspaceByID(store.CatalogKeyspace) // every node is a member
+	catalog, ok := c.router.Topology().KeyspaceByID(contract.CatalogKeyspace) // every node is a member
 	if !ok {
 		return &store.Error{Code: store.Unsupported, Op: op, Msg: "the cluster has no catalog"}
 	}
 	request := &kvpb.SessionRequest{Cluster: tok.Cluster, Epoch: tok.Epoch, Entries: entries.Encode(), User: protocol.UserOf(ctx), RenewsReceipts: true}
 	catalog.Mode = store.AP // a node without a majority serves it, too
-	k := c.newCall(call.Inquiry, op, &catalog, store.CatalogGroup)
+	k := c.newCall(call.Inquiry, op, &catalog, contract.CatalogGroup)
 	k.Pick = func(route []string) []string {
 		if c.cfg.At != "" {
 			return []string{c.cfg.At}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/watch"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -65,7 +66,7 @@ func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(q.Check(), checkBounds(q.Key, q.Prefix)); err != nil {
+	if err := cmp.Or(contract.CheckWatch(q), checkBounds(q.Key, q.Prefix)); err != nil {
 		return nil, err
 	}
 	if q.Since != nil || o.since != nil && q.From > 0 {

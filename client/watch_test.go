@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -39,7 +40,7 @@ func (w *cluster) feed() *feed {
 			at, _ := f.state()
 			return store.Page{Revision: at, Entry: revision(at)}, nil
 		}
-		n.watch = func(ctx context.Context, q store.WatchQuery) (store.Changes, error) { return f.open(n.name, q) }
+		n.watch = func(ctx context.Context, q store.WatchQuery) (contract.Changes, error) { return f.open(n.name, q) }
 	})
 	return f
 }
@@ -50,7 +51,7 @@ func (f *feed) state() (uint64, chan struct{}) {
 	return f.last, f.more
 }
 
-func (f *feed) open(node string, q store.WatchQuery) (store.Changes, error) {
+func (f *feed) open(node string, q store.WatchQuery) (contract.Changes, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.since = append(f.since, q.Since)
@@ -90,31 +91,31 @@ type fed struct {
 
 func (c *fed) Close() {}
 
-func (c *fed) Next(ctx context.Context) (store.Change, error) {
+func (c *fed) Next(ctx context.Context) (contract.Change, error) {
 	quiet := time.After(time.Second)
 	for {
 		if c.end != nil && c.n == 0 {
-			return store.Change{}, c.end(ctx)
+			return contract.Change{}, c.end(ctx)
 		}
 		last, more := c.f.state()
 		if c.next <= last {
 			c.n--
 			c.next++
-			return store.Change{Revision: c.next - 1, Entry: revision(c.next - 1), Events: []store.Event{{Key: fmt.Sprint("k", c.next-1)}}}, nil
+			return contract.Change{Revision: c.next - 1, Entry: revision(c.next - 1), Events: []store.Event{{Key: fmt.Sprint("k", c.next-1)}}}, nil
 		}
 		select {
 		case <-more:
 		case <-quiet:
-			return store.Change{Revision: last, Entry: revision(last)}, nil
+			return contract.Change{Revision: last, Entry: revision(last)}, nil
 		case <-ctx.Done():
-			return store.Change{}, ctx.Err()
+			return contract.Change{}, ctx.Err()
 		}
 	}
 }
 
 // ends makes every watch of a node end after n changes.
 func (f *feed) ends(n *node, after int, end func(ctx context.Context) error) {
-	n.watch = func(ctx context.Context, q store.WatchQuery) (store.Changes, error) {
+	n.watch = func(ctx context.Context, q store.WatchQuery) (contract.Changes, error) {
 		changes, err := f.open(n.name, q)
 		if err == nil {
 			changes.(*fed).n, changes.(*fed).end = after, end
@@ -410,7 +411,7 @@ func TestWatchThatNobodyServesIsUnavailable(t *testing.T) {
 	world(t, store.CP, func(t *testing.T, w *cluster) {
 		f := w.feed()
 		w.each(func(n *node) {
-			n.watch = func(context.Context, store.WatchQuery) (store.Changes, error) { return nil, store.Unavailable }
+			n.watch = func(context.Context, store.WatchQuery) (contract.Changes, error) { return nil, store.Unavailable }
 		})
 		began := time.Now()
 		_, err := w.keyspace().Watch(t.Context(), everything, client.WithTimeout(3*time.Second))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
@@ -40,7 +41,7 @@ func TestWatchFindsTheOnlyReplicaThatCanContinueIt(t *testing.T) {
 		w.each(func(n *node) {
 			f.ends(n, 1, func(context.Context) error { return store.Unavailable })
 			open := n.watch
-			n.watch = func(ctx context.Context, q store.WatchQuery) (store.Changes, error) {
+			n.watch = func(ctx context.Context, q store.WatchQuery) (contract.Changes, error) {
 				if only := holder.Load(); only != nil && *only != n.name {
 					return nil, &store.Error{Code: store.SessionUnreachable}
 				}
@@ -112,12 +113,12 @@ type endless struct{}
 
 func (endless) Close() {}
 
-func (endless) Next(context.Context) (store.Change, error) {
+func (endless) Next(context.Context) (contract.Change, error) {
 	all := make([]token.Component, 500)
 	for i := range all {
 		all[i] = token.Component{ID: uint64(i + 1), N: 1}
 	}
-	return store.Change{Revision: 500, Entry: token.EncodeEntry(all)}, nil
+	return contract.Change{Revision: 500, Entry: token.EncodeEntry(all)}, nil
 }
 
 // No change is returned that another watch could not go on behind.
@@ -125,7 +126,7 @@ func TestWatchThatNoTokenHasRoomForEnds(t *testing.T) {
 	world(t, store.AP, func(t *testing.T, w *cluster) {
 		w.feed()
 		w.each(func(n *node) {
-			n.watch = func(context.Context, store.WatchQuery) (store.Changes, error) { return endless{}, nil }
+			n.watch = func(context.Context, store.WatchQuery) (contract.Changes, error) { return endless{}, nil }
 		})
 		watch, err := w.keyspace().Watch(t.Context(), everything, client.Progress())
 		must(t, err)

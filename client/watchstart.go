@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/needs"
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/watch"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
@@ -107,7 +108,7 @@ func (k *Keyspace) readPosition(ctx context.Context, ks *shard.Keyspace, group s
 		}
 		shared := stored.(*positionRead)
 		if !k.c.awaitShared(ctx, shared.done) {
-			return nil, 0, k.c.forCaller(ctx, store.Expired(ctx, "the position of the group").WithCall("watch", ks.Name, group, ""))
+			return nil, 0, k.c.forCaller(ctx, contract.Expired(ctx, "the position of the group").WithCall("watch", ks.Name, group, ""))
 		}
 		if shared.seen != nil {
 			return shared.seen.branch(), shared.revision, nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/needs"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -67,7 +68,7 @@ func (k *Keyspace) write(ctx context.Context, w *groupWrite, opts []Option) (err
 	if k.defaults != nil {
 		c.W = cmp.Or(c.W, k.defaults.w)
 	}
-	if err := c.Check(); err != nil {
+	if err := contract.CheckCommand(*c); err != nil {
 		return err
 	}
 	k.c.absent.rewrite(k.name, c)

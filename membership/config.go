@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/store"
 )
@@ -44,7 +45,7 @@ func (c Config) validate() error {
 	if c.Endpoint == nil {
 		return &store.Error{Code: store.Invalid, Msg: "membership needs an endpoint"}
 	}
-	return store.CheckName("cluster", c.Cluster)
+	return contract.CheckName("cluster", c.Cluster)
 }
 
 func (c Config) withDefaults() Config {

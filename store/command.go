@@ -52,6 +52,24 @@ const (
 	RemoveTTL
 )
 
+var opNames = names[Op]{
+	Get:          "get",
+	Put:          "put",
+	Increment:    "incr",
+	Delete:       "delete",
+	SetTTL:       "set-ttl",
+	RemoveTTL:    "remove-ttl",
+	DeletePrefix: "delete-prefix",
+	Transact:     "txn",
+	Grant:        "lease-grant",
+	KeepAlive:    "lease-keepalive",
+	Revoke:       "lease-revoke",
+	OpenSession:  "open-session",
+	CloseSession: "close-session",
+}
+
+func (o Op) String() string { return opNames.format(o, "op") }
+
 // Command is one write to one group.
 //
 // On cp these are Unsupported at cluster version 1: SetTTL, RemoveTTL, KeepTTL, the
@@ -112,6 +130,28 @@ func (c Command) Name() string {
 func (c Command) OnlyReads() bool {
 	writes := func(s Step) bool { return s.Op != Get }
 	return c.Op == Transact && c.Txn != nil && !slices.ContainsFunc(c.Txn.Then, writes) && !slices.ContainsFunc(c.Txn.Else, writes)
+}
+
+// Keys calls f with every key that the command names until f returns false. A prefix is no key.
+func (c Command) Keys(f func(key string) bool) {
+	if c.Txn == nil {
+		if c.Key != "" {
+			f(c.Key)
+		}
+		return
+	}
+	for _, x := range c.Txn.If {
+		if !f(x.Key) {
+			return
+		}
+	}
+	for _, steps := range [][]Step{c.Txn.Then, c.Txn.Else} {
+		for _, s := range steps {
+			if !f(s.Key) {
+				return
+			}
+		}
+	}
 }
 
 // QueuePrefix returns Key up to and including its last slash, or "" if it has none: see Enqueue.

@@ -201,11 +201,6 @@ func AsError(err error) *Error {
 	return &Error{Code: Unknown, Cause: err}
 }
 
-// Expired returns the error of a call whose context was done before it had any effect.
-func Expired(ctx context.Context, waitedFor string) *Error {
-	return &Error{Code: Unavailable, Msg: "timed out waiting for " + waitedFor, Cause: context.Cause(ctx)}
-}
-
 // Outcome says whether a call was applied, considering all its attempts.
 type Outcome string
 

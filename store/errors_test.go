@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/dialkv/dialkv/store"
 )
@@ -151,15 +150,6 @@ func TestUnclassifiedErrorIsUnknown(t *testing.T) {
 	}
 	if cause := store.AsError(io.EOF).Cause; !errors.Is(cause, io.EOF) {
 		t.Errorf("the cause is %v", cause)
-	}
-}
-
-func TestExpiredWasCertainlyNotApplied(t *testing.T) {
-	ctx, cancel := context.WithDeadline(t.Context(), time.Unix(0, 0))
-	defer cancel()
-	e := store.Expired(ctx, "the leader")
-	if e.Code != store.Unavailable || e.MaybeApplied() || !errors.Is(e, context.DeadlineExceeded) || !strings.Contains(e.Error(), "the leader") {
-		t.Errorf("got %v", e)
 	}
 }
 

@@ -23,3 +23,12 @@ func (n names[T]) parse(name string) (T, bool) {
 	i := slices.Index(n, name)
 	return T(i), i >= 0 && name != ""
 }
+
+// clip shortens input for an error message.
+func clip(s string) string {
+	const most = 40
+	if len(s) <= most {
+		return s
+	}
+	return s[:most] + "…"
+}

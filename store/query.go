@@ -1,9 +1,7 @@
 package store
 
 import (
-	"context"
-	"slices"
-	"sync"
+	"strings"
 	"time"
 )
 
@@ -13,9 +11,6 @@ type Query struct {
 	Level Level
 	Bound time.Duration // the maximum staleness of a Bounded read
 	After Entry         // the session's entry; every level but eventual covers it
-	// Batch holds the reads that arrived in one message with this one. It is nil for a read that
-	// arrived alone.
-	Batch *ReadBatch
 
 	// Limit above zero reads a range: at most so many items that begin with Prefix, in key order,
 	// from Key (included) to To (excluded; empty: no end).
@@ -56,6 +51,9 @@ type Query struct {
 	// shows. Checkers use it to compare replicas.
 	Siblings bool
 }
+
+// Scan reports whether the query is of a range.
+func (q Query) Scan() bool { return q.Limit > 0 || q.Count }
 
 // Hold says what becomes of the view that a node keeps for a scan. Zero is an ordinary page.
 type Hold uint32
@@ -139,28 +137,9 @@ type WatchQuery struct {
 	After Entry
 }
 
-// Changes is a watch in progress. It belongs to one goroutine.
-type Changes interface {
-	// Next returns the next change. On cp each revision is returned exactly once and in order, with all its events. On
-	// ap each write is returned once, in the order in which this replica has applied them. After a while without
-	// changes it returns a progress notice, which has no events: everything up to its Revision, or on ap its Entry, was
-	// returned. An error stops the watch: Unavailable, if the replica can no longer prove that it learns of changes;
-	// Compacted, if the watcher is too far behind, or the group was restored, or the replica has received a snapshot,
-	// or a DeletePrefix that overlaps the watch has removed too many keys for one change.
-	Next(ctx context.Context) (Change, error)
-	Close()
-}
-
-// Change holds the events of one revision, or of one write on ap, that match the watch.
-type Change struct {
-	Revision uint64  // ap: the number of writes that the watch has passed
-	Events   []Event // empty in a progress notice
-	// Entry is what a session must remember after this change. On ap it covers all that the watch
-	// has returned, and is the Since of a watch that continues it.
-	Entry Entry
-	Deps  Deps // what a session must remember of other groups; nil also if nothing is new
-	// AllDeps is set if the group has dropped dependencies of earlier changes. Deps then has all that are left.
-	AllDeps bool
+// Matches reports whether the watch includes the key.
+func (q WatchQuery) Matches(key string) bool {
+	return q.All || q.Key == key && key != "" || q.Prefix != "" && strings.HasPrefix(key, q.Prefix)
 }
 
 // Event is the change of one key.
@@ -176,83 +155,4 @@ type Event struct {
 	Values [][]byte // ap: all that a read showed after the write, in the same order
 	Fields []string // the field of a map for each of Values, as in Item
 	Dot    string   // ap: the write's name
-}
-
-// ReadBatch lets reads that arrived in one message share the read index of each cp replica.
-//
-// Every read of a batch must have arrived before the first of them is served. A strong read that
-// joined later could miss a write that was acknowledged after the index was noted.
-//
-// The zero value is an empty batch, and a nil batch shares nothing. It is safe for concurrent use.
-type ReadBatch struct {
-	mu        sync.Mutex
-	indexes   map[Replica]*ReadIndex
-	groups    []GroupID // that were added, until Confirm takes them
-	confirmed map[GroupID]*ReadIndex
-}
-
-// AddGroup records that the batch has a strong read of a group. b may be nil.
-func (b *ReadBatch) AddGroup(group GroupID) {
-	if b == nil {
-		return
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if !slices.Contains(b.groups, group) {
-		b.groups = append(b.groups, group)
-	}
-}
-
-// Confirm returns the read index of a group from a round of all added groups, or nil if there is none. If several
-// were added, the first call for one of them runs that round. b may be nil.
-func (b *ReadBatch) Confirm(group GroupID, round func([]GroupID) map[GroupID]*ReadIndex) *ReadIndex {
-	if b == nil {
-		return nil
-	}
-	b.mu.Lock()
-	groups, index := b.groups, b.confirmed[group]
-	first := len(groups) > 1 && slices.Contains(groups, group)
-	if first {
-		b.groups = nil
-	}
-	b.mu.Unlock()
-	if !first {
-		return index
-	}
-	confirmed := round(groups)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.confirmed = confirmed
-	return confirmed[group]
-}
-
-// ReadIndex is a position in the log of a cp group. Every write that was acknowledged before AskedAt
-// is at or below Index.
-type ReadIndex struct {
-	Index   uint64
-	AskedAt time.Time
-}
-
-// Index returns the read index that a read of the batch has obtained from r, or nil.
-func (b *ReadBatch) Index(r Replica) *ReadIndex {
-	if b == nil {
-		return nil
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.indexes[r]
-}
-
-// SetIndex records a read index that r has asked for while it served a read of the batch. The
-// index must not change afterwards.
-func (b *ReadBatch) SetIndex(r Replica, index *ReadIndex) {
-	if b == nil {
-		return
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.indexes == nil {
-		b.indexes = make(map[Replica]*ReadIndex)
-	}
-	b.indexes[r] = index
 }

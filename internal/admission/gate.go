@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
 )
@@ -171,7 +172,7 @@ func (g *Gate) endWait(ctx context.Context, w *waiter) (Ticket, error) {
 	case err == nil:
 		w.leave(ErrGaveUp)
 	case errors.Is(err, context.Canceled):
-		w.leave(store.Expired(ctx, "earlier calls"))
+		w.leave(contract.Expired(ctx, "earlier calls"))
 	default:
 		g.queue.timeOut(w, now)
 	}

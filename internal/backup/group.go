@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -57,7 +58,7 @@ func (r *Reader) ReadSibling() (key string, s *logpb.Sibling, err error) {
 		return "", nil, err
 	}
 	key, s = string(name[1:]), new(logpb.Sibling)
-	if err := errors.Join(store.CheckKey(key), proto.Unmarshal(value, s)); err != nil {
+	if err := errors.Join(contract.CheckKey(key), proto.Unmarshal(value, s)); err != nil {
 		return "", nil, fmt.Errorf("%w: row %.40q: %w", ErrDamaged, name, err)
 	}
 	return key, s, nil

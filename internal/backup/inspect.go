@@ -11,9 +11,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/store"
 )
 
 // Format is the version of streams that this release reads. It is that of a cp group's state.
@@ -171,7 +171,7 @@ func (g *Group) row(key []byte, r *Reader) error {
 	switch key[0] {
 	case rowRecord:
 		g.Keys++
-		err = errors.Join(store.CheckKey(string(key[1:])), proto.Unmarshal(value, new(logpb.Record)))
+		err = errors.Join(contract.CheckKey(string(key[1:])), proto.Unmarshal(value, new(logpb.Record)))
 	case rowLease:
 		g.Leases++
 		err = proto.Unmarshal(value, new(logpb.Lease))

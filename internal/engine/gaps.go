@@ -10,8 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/store"
 )
 
 const (
@@ -154,7 +154,7 @@ func (c *gaps) split(key []byte) (next []byte) {
 	if bytes.Compare(key, c.list[i].lo) < 0 {
 		return c.list[i].lo
 	}
-	if mutant.SkipNewRows && binary.BigEndian.Uint64(key) != store.CatalogKeyspace { // or no cluster would start
+	if mutant.SkipNewRows && binary.BigEndian.Uint64(key) != contract.CatalogKeyspace { // or no cluster would start
 		return key
 	}
 	g, after := c.list[i], successor(key)

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -52,7 +53,7 @@ func (v *View) Read(ctx context.Context, read func(*Reader) error) error {
 		r.hasTurn = true
 		return read(r)
 	case <-ctx.Done():
-		return store.Expired(ctx, "other reads of large values")
+		return contract.Expired(ctx, "other reads of large values")
 	}
 }
 
@@ -94,7 +95,7 @@ func (r *Reader) Count(n int) error {
 // TakeTurn takes a turn unless the reader has one. It returns ErrNoTurn if none is free.
 func (r *Reader) TakeTurn() error {
 	// A node must follow its catalog however busy its clients keep it.
-	if r.hasTurn || r.v.s.group == store.CatalogGroup {
+	if r.hasTurn || r.v.s.group == contract.CatalogGroup {
 		return nil
 	}
 	select {

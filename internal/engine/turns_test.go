@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
@@ -66,7 +67,7 @@ func TestOnlyLargeReadsNeedATurn(t *testing.T) {
 			}{
 				{store.GroupID{Keyspace: 7}, LargeRow + 1, true},
 				{store.GroupID{Keyspace: 7}, LargeRow - 200, false},
-				{store.CatalogGroup, LargeRow + 1, false},
+				{contract.CatalogGroup, LargeRow + 1, false},
 			} {
 				s := e.Space(c.group, 1)
 				put(t, s, uint64(c.size), c.size)

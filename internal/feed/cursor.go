@@ -9,6 +9,7 @@
 package feed
 
 import (
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/feed/keyindex"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
@@ -29,7 +30,7 @@ const FarBehind = 1024
 
 // Batch collects the changes of one Read.
 type Batch struct {
-	Changes []store.Change
+	Changes []contract.Change
 	size    int // of Changes
 	read    int // bytes of log entries
 }
@@ -40,7 +41,7 @@ func (b *Batch) Fits(events []store.Event) bool {
 }
 
 // Add adds a change.
-func (b *Batch) Add(c store.Change) {
+func (b *Batch) Add(c contract.Change) {
 	b.Changes = append(b.Changes, c)
 	b.size += keyindex.Size(c.Events)
 }
@@ -58,7 +59,7 @@ func (b *Batch) Full() bool {
 type Cursor interface {
 	// Read moves forward, at most to the index until, and returns the changes that pass the filter. next is
 	// closed when there is more to read. An error ends the cursor, after the changes that come with it.
-	Read(f Filter, until uint64) (changes []store.Change, next <-chan struct{}, err error)
+	Read(f Filter, until uint64) (changes []contract.Change, next <-chan struct{}, err error)
 	// Index returns the index of the last entry that was passed. Only indexes of one replica can be compared.
 	Index() uint64
 	// Opened returns the index of the latest entry when the cursor was opened. From there on, two cursors with
@@ -72,7 +73,7 @@ type Cursor interface {
 	SkipTo(Position)
 	// Progress returns the position as a change without events. It returns Unavailable if the replica cannot
 	// prove that it learns of changes.
-	Progress() (store.Change, error)
+	Progress() (contract.Change, error)
 }
 
 // Position is the position of a Cursor. It is immutable.

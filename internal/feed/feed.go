@@ -4,9 +4,9 @@ import (
 	"iter"
 	"math"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/feed/keyindex"
 	"github.com/dialkv/dialkv/internal/sys/wake"
-	"github.com/dialkv/dialkv/store"
 )
 
 // Feed returns the changes of several ranges, each of which has an ID. It belongs to one goroutine.
@@ -79,7 +79,7 @@ func (f *Feed) Ready() <-chan struct{} { return f.ready }
 
 // Read returns the next batch of changes, which may be empty. It does not wait for one. An error ends the feed, after
 // the changes that come with it.
-func (f *Feed) Read() ([]store.Change, error) {
+func (f *Feed) Read() ([]contract.Change, error) {
 	skip, err := f.dispatcher.take(f)
 	if err != nil {
 		return nil, f.dispatcher.hub.annotate(err)
@@ -101,7 +101,7 @@ func (f *Feed) Read() ([]store.Change, error) {
 func (f *Feed) Overlapped() bool { return f.ranges.overlapped }
 
 // Progress returns the position as a change without events: see Cursor.
-func (f *Feed) Progress() (store.Change, error) {
+func (f *Feed) Progress() (contract.Change, error) {
 	c, err := f.cursor.Progress()
 	if err != nil {
 		return c, f.dispatcher.hub.annotate(err)
@@ -120,7 +120,7 @@ const joinBatches = BatchBytes / ChangeBytes
 // Join adds the range of an unused watch, and returns its changes up to the position of the feed. It returns
 // false if the watch is too far behind or fails; w must not be used again in any case. The feed must have
 // Reached it.
-func (f *Feed) Join(id uint64, w *Watch) (changes []store.Change, joined bool) {
+func (f *Feed) Join(id uint64, w *Watch) (changes []contract.Change, joined bool) {
 	if w.hub != f.dispatcher.hub {
 		return nil, false // the replica was opened again
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/feed/keyindex"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
@@ -70,20 +71,22 @@ type memoryCursor struct {
 	index, opened uint64
 }
 
-func (c *memoryCursor) Index() uint64                   { return c.index }
-func (c *memoryCursor) Opened() uint64                  { return c.opened }
-func (c *memoryCursor) Passed() uint64                  { return c.index }
-func (c *memoryCursor) Position() Position              { return Position{Index: c.index} }
-func (c *memoryCursor) SkipTo(m Position)               { c.index = m.Index }
-func (c *memoryCursor) Progress() (store.Change, error) { return store.Change{Revision: c.index}, nil }
+func (c *memoryCursor) Index() uint64      { return c.index }
+func (c *memoryCursor) Opened() uint64     { return c.opened }
+func (c *memoryCursor) Passed() uint64     { return c.index }
+func (c *memoryCursor) Position() Position { return Position{Index: c.index} }
+func (c *memoryCursor) SkipTo(m Position)  { c.index = m.Index }
+func (c *memoryCursor) Progress() (contract.Change, error) {
+	return contract.Change{Revision: c.index}, nil
+}
 
-func (c *memoryCursor) Read(f Filter, until uint64) (changes []store.Change, next <-chan struct{}, err error) {
+func (c *memoryCursor) Read(f Filter, until uint64) (changes []contract.Change, next <-chan struct{}, err error) {
 	c.log.mu.Lock()
 	defer c.log.mu.Unlock()
 	for end := min(until, uint64(len(c.log.keys)), c.index+BatchChanges); c.index < end; c.index++ {
 		c.log.examined++
 		if key := c.log.keys[c.index]; f.Matches(key) {
-			changes = append(changes, store.Change{Revision: c.index + 1, Events: []store.Event{{Key: key}}})
+			changes = append(changes, contract.Change{Revision: c.index + 1, Events: []store.Event{{Key: key}}})
 		}
 	}
 	if c.index < uint64(len(c.log.keys)) {
@@ -92,7 +95,7 @@ func (c *memoryCursor) Read(f Filter, until uint64) (changes []store.Change, nex
 	return changes, c.log.next, c.log.err
 }
 
-func revisions(changes []store.Change) (list []uint64) {
+func revisions(changes []contract.Change) (list []uint64) {
 	for _, c := range changes {
 		list = append(list, c.Revision)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/feed/keyindex"
 	"github.com/dialkv/dialkv/store"
 )
@@ -18,11 +19,11 @@ type Watch struct {
 	keys   keyindex.Range
 
 	feed  *Feed // nil before Next and after Close
-	queue []store.Change
+	queue []contract.Change
 	err   error // ends the watch after the queue
 }
 
-var _ store.Changes = (*Watch)(nil)
+var _ contract.Changes = (*Watch)(nil)
 
 // Watch returns a watch of the keys of q that begins at the cursor.
 func (h *Hub) Watch(cursor Cursor, q store.WatchQuery) *Watch {
@@ -30,17 +31,17 @@ func (h *Hub) Watch(cursor Cursor, q store.WatchQuery) *Watch {
 }
 
 // Next returns the next change. After a second without any, it returns the progress of the watch.
-func (w *Watch) Next(ctx context.Context) (store.Change, error) {
+func (w *Watch) Next(ctx context.Context) (contract.Change, error) {
 	if len(w.queue) == 0 && w.err == nil {
 		if err := w.fill(ctx); err != nil {
-			return store.Change{}, err
+			return contract.Change{}, err
 		}
 	}
 	if len(w.queue) == 0 {
-		return store.Change{}, w.err
+		return contract.Change{}, w.err
 	}
 	c := w.queue[0]
-	w.queue[0] = store.Change{} // or an idle watch would keep its last values
+	w.queue[0] = contract.Change{} // or an idle watch would keep its last values
 	w.queue = w.queue[1:]
 	return c, nil
 }
@@ -72,7 +73,7 @@ func (w *Watch) fill(ctx context.Context) (err error) {
 		case <-silence.C:
 			due = true
 		case <-ctx.Done():
-			return w.hub.annotate(store.Expired(ctx, "a change"))
+			return w.hub.annotate(contract.Expired(ctx, "a change"))
 		}
 	}
 }

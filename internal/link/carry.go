@@ -8,6 +8,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -52,7 +53,7 @@ type streamID struct {
 
 // Carry opens an endpoint. Its address is the name of the node.
 func Carry(cfg CarryConfig) (*Carrier, error) {
-	if err := store.CheckName("node", cfg.Node); err != nil {
+	if err := contract.CheckName("node", cfg.Node); err != nil {
 		return nil, err
 	}
 	c := &Carrier{cfg: cfg, streams: map[streamID]*stream{}, gone: map[streamID]uint64{}}

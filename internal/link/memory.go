@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/store"
@@ -77,7 +78,7 @@ func (n *Network) Endpoint(name string) (*Endpoint, error) { return n.EndpointAt
 // EndpointAt opens an endpoint with another address. Others find it by Introduction.Resolve.
 func (n *Network) EndpointAt(name, address string) (*Endpoint, error) {
 	for _, s := range []string{name, address} {
-		if err := store.CheckName("node", s); err != nil {
+		if err := contract.CheckName("node", s); err != nil {
 			return nil, err
 		}
 	}

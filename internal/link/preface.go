@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -71,7 +72,7 @@ func readName(r io.Reader) (string, error) {
 	if _, err := io.ReadFull(r, name); err != nil {
 		return "", err
 	}
-	if err := store.CheckName("node", string(name)); err != nil {
+	if err := contract.CheckName("node", string(name)); err != nil {
 		return "", fmt.Errorf("%w: %w", errPreface, err)
 	}
 	return string(name), nil

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -73,7 +74,7 @@ func (r Rule) check() error {
 		if end == Any {
 			continue
 		}
-		if err := store.CheckName("node", end); err != nil {
+		if err := contract.CheckName("node", end); err != nil {
 			return err
 		}
 	}

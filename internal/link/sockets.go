@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/internal/socket"
 	"github.com/dialkv/dialkv/internal/sys/netdial"
 	"github.com/dialkv/dialkv/internal/sys/oserr"
@@ -65,7 +66,7 @@ type Events struct {
 }
 
 func (c Config) validate() error {
-	if err := store.CheckName("node", c.Node); err != nil {
+	if err := contract.CheckName("node", c.Node); err != nil {
 		return err
 	}
 	if c.Listen == "" {

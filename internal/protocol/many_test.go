@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -202,7 +203,7 @@ func TestLargestTransactionFitsIntoAMessage(t *testing.T) {
 		txn.Else = append(txn.Else, store.Step{Op: store.Increment, Key: key, Delta: -1 << 63})
 	}
 	c := store.Command{Op: store.Transact, Txn: &txn}
-	if err := c.Check(); err != nil {
+	if err := contract.CheckCommand(c); err != nil {
 		t.Fatal(err)
 	}
 	s, err := Seal(WriteAsked, ToCommand(c))

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -45,7 +46,7 @@ func RedundancyOf(node string, t shard.Topology, statuses map[string]*kvpb.Statu
 	for _, n := range t.Nodes {
 		nodes = append(nodes, n.Name)
 	}
-	check("the catalog", store.CatalogGroup, store.CP, nodes)
+	check("the catalog", contract.CatalogGroup, store.CP, nodes)
 	for _, k := range t.Keyspaces {
 		for s := range uint32(len(k.Placement)) {
 			id, name := store.GroupID{Keyspace: k.ID, Shard: s}, k.Name

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -47,7 +48,7 @@ func TestAdviceRemovesANodeOnlyIfOthersHaveItsData(t *testing.T) {
 		s := statuses{}
 		for _, node := range all[:2] {
 			s[node] = &kvpb.StatusResponse{Replicas: []*kvpb.ReplicaStatus{
-				{Group: store.CatalogGroup.String(), Members: all}, {Group: "2/0", Members: all}, {Group: "3/0", Ready: true},
+				{Group: contract.CatalogGroup.String(), Members: all}, {Group: "2/0", Members: all}, {Group: "3/0", Ready: true},
 			}}
 		}
 		c.change(&topology, s)

@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -20,7 +21,7 @@ func ToNode(n shard.Node) *kvpb.Node {
 
 // FromNode returns a member of the cluster, or an error if its name is not valid.
 func FromNode(n *kvpb.Node) (shard.Node, error) {
-	if err := store.CheckName("node", n.GetName()); err != nil {
+	if err := contract.CheckName("node", n.GetName()); err != nil {
 		return shard.Node{}, err
 	}
 	return shard.Node{

@@ -3,6 +3,7 @@ package protocol
 import (
 	"context"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -46,7 +47,7 @@ func FromWatch(r *kvpb.WatchRequest) store.WatchQuery {
 }
 
 // ToChange returns an answer to a watch.
-func ToChange(c store.Change) *kvpb.WatchResponse {
+func ToChange(c contract.Change) *kvpb.WatchResponse {
 	r := &kvpb.WatchResponse{Revision: c.Revision, Entry: c.Entry, Deps: c.Deps, AllDeps: c.AllDeps}
 	for _, e := range c.Events {
 		if len(e.Values) > 0 {
@@ -61,11 +62,11 @@ func ToChange(c store.Change) *kvpb.WatchResponse {
 }
 
 // FromChange returns the change, or the error that ends the watch.
-func FromChange(r *kvpb.WatchResponse) (store.Change, error) {
+func FromChange(r *kvpb.WatchResponse) (contract.Change, error) {
 	if r.GetError() != nil {
-		return store.Change{}, FromError(r.GetError())
+		return contract.Change{}, FromError(r.GetError())
 	}
-	c := store.Change{Revision: r.GetRevision(), Entry: r.GetEntry(), Deps: r.GetDeps(), AllDeps: r.GetAllDeps()}
+	c := contract.Change{Revision: r.GetRevision(), Entry: r.GetEntry(), Deps: r.GetDeps(), AllDeps: r.GetAllDeps()}
 	for _, e := range r.GetEvents() {
 		c.Events = append(c.Events, fromEvent(e))
 	}

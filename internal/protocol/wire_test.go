@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -126,8 +127,8 @@ func (d draw) result() store.Result {
 	}
 }
 
-func (d draw) change() store.Change {
-	return store.Change{
+func (d draw) change() contract.Change {
+	return contract.Change{
 		Revision: d.number("revision"), Entry: d.bytes("entry"), Deps: d.bytes("deps"), AllDeps: d.yes("all deps"),
 		Events: some(d, "events", d.event),
 	}
@@ -216,7 +217,7 @@ func TestTheDrawnValuesFillEveryField(t *testing.T) {
 	for name, filled := range seen {
 		// What a session has seen is in the token, and is sealed and opened by the ends. Nodes set the owner
 		// and the batch, and clients know whether they gave up the order.
-		if !filled && !slices.Contains([]string{"Command.Owner", "Command.After", "Command.Deps", "Query.After", "Query.Batch", "Proof.Unordered"}, name) {
+		if !filled && !slices.Contains([]string{"Command.Owner", "Command.After", "Command.Deps", "Query.After", "Proof.Unordered"}, name) {
 			t.Errorf("%s is never filled", name)
 		}
 	}
@@ -291,7 +292,7 @@ func TestWordsThatAreNotKnownHereAreRefusedThere(t *testing.T) {
 }
 
 func TestChangesEndWithTheirError(t *testing.T) {
-	r := ToChange(store.Change{})
+	r := ToChange(contract.Change{})
 	r.Error = ToError(&store.Error{Code: store.Compacted, Msg: "the oldest is 12"})
 	if _, err := FromChange(roundTrip(t, r)); !errors.Is(err, store.Compacted) {
 		t.Errorf("error is %v, want Compacted", err)
@@ -325,7 +326,7 @@ func FuzzCommandFromTheWire(f *testing.F) {
 			}
 			return
 		}
-		_ = c.Check() // must not panic
+		_ = contract.CheckCommand(c) // must not panic
 		got, err := FromCommand(roundTrip(t, ToCommand(c)))
 		if err != nil || !proto.Equal(ToCommand(got), ToCommand(c)) {
 			t.Fatalf("%+v became %+v (%v)", c, got, err)
@@ -347,7 +348,7 @@ func FuzzWatchFromTheWire(f *testing.F) {
 			return
 		}
 		q := FromWatch(&r)
-		_ = q.Check() // must not panic
+		_ = contract.CheckWatch(q) // must not panic
 		if got := FromWatch(roundTrip(t, ToWatch(q))); !reflect.DeepEqual(got, q) {
 			t.Fatalf("%+v became %+v", q, got)
 		}

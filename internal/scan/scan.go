@@ -8,6 +8,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -77,7 +78,7 @@ func Count(ctx context.Context, step uint32, rows Rows, exists func(key string, 
 			return n, string(key), nil
 		}
 		if read++; read%Stride == 0 && ctx.Err() != nil {
-			e := store.Expired(ctx, fmt.Sprintf("the count, which had come to %d", n))
+			e := contract.Expired(ctx, fmt.Sprintf("the count, which had come to %d", n))
 			e.Reason = store.CountUnfinished
 			return n, "", e
 		}

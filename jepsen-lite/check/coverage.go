@@ -15,7 +15,7 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
 	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
-	"github.com/dialkv/dialkv/jepsen-lite/isolation"
+	"github.com/dialkv/dialkv/jepsen-lite/internal/isolation"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
-	"github.com/dialkv/dialkv/jepsen-lite/isolation"
+	"github.com/dialkv/dialkv/jepsen-lite/internal/isolation"
 )
 
 // serializable returns a check of all operations of the keyspaces that hold lists. An operation that it

@@ -8,7 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
-	"github.com/dialkv/dialkv/jepsen-lite/isolation"
+	"github.com/dialkv/dialkv/jepsen-lite/internal/isolation"
 	"github.com/dialkv/dialkv/store"
 )
 

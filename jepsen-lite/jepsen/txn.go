@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check"
-	"github.com/dialkv/dialkv/jepsen-lite/isolation"
+	"github.com/dialkv/dialkv/jepsen-lite/internal/isolation"
 	"github.com/dialkv/dialkv/store"
 )
 

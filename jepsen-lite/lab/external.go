@@ -19,7 +19,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/internal/contract"
 )
 
 // maxAnswer is the number of bytes that are kept of an HTTP body, and of the output of a program.
@@ -187,7 +187,7 @@ func (p *processProvider) do(ctx context.Context, r *run) (any, error) {
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		return nil, store.Expired(ctx, p.name)
+		return nil, contract.Expired(ctx, p.name)
 	case err != nil && !errors.As(err, &exit):
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/yamlfile"
 	"github.com/dialkv/dialkv/store"
@@ -266,7 +267,7 @@ func (r *reader) keyspace(n *yaml.Node) (k Keyspace) {
 		switch f.name {
 		case "name":
 			k.Name = r.text(f.value, "name")
-			err = store.CheckName("keyspace", k.Name)
+			err = contract.CheckName("keyspace", k.Name)
 		case "mode":
 			k.Mode = r.word(f.value, "mode", []string{"cp", "ap"})
 		case "replicas":

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -116,7 +117,7 @@ func status(ctx context.Context, c *call) (any, error) {
 	}
 	leads := []string{}
 	for _, r := range s.GetReplicas() {
-		if r.GetRole() == "leader" && r.GetKeyspace() != store.CatalogName {
+		if r.GetRole() == "leader" && r.GetKeyspace() != contract.CatalogName {
 			leads = append(leads, r.GetKeyspace())
 		}
 	}
@@ -154,7 +155,7 @@ func await(ctx context.Context, c *call) (any, error) {
 	select {
 	case <-b.done:
 	case <-ctx.Done():
-		return nil, store.Expired(ctx, c.text("activity"))
+		return nil, contract.Expired(ctx, c.text("activity"))
 	}
 	if b.result.Status == failed {
 		return nil, fmt.Errorf("%s: %s", c.text("activity"), b.result.Exception)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
@@ -93,7 +94,7 @@ func (n *nemesis) unmounted(node string) fault {
 // aloneInCatalog reports whether a node takes itself for the only member of the catalog's group.
 func aloneInCatalog(s *kvpb.StatusResponse) bool {
 	return slices.ContainsFunc(s.GetReplicas(), func(r *kvpb.ReplicaStatus) bool {
-		return r.GetKeyspace() == store.CatalogName && len(r.GetMembers()) == 1
+		return r.GetKeyspace() == contract.CatalogName && len(r.GetMembers()) == 1
 	})
 }
 

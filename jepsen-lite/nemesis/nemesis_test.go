@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
@@ -384,10 +385,10 @@ func (a fakeAdmin) Status(ctx context.Context, _ *kvpb.StatusRequest, _ ...grpc.
 	}
 	replicas := []*kvpb.ReplicaStatus{replica}
 	if a.f.catalogLearner {
-		replicas = append(replicas, &kvpb.ReplicaStatus{Keyspace: store.CatalogName, Group: "1/0", Members: a.f.nodes, NonVoters: a.f.nodes[:1]})
+		replicas = append(replicas, &kvpb.ReplicaStatus{Keyspace: contract.CatalogName, Group: "1/0", Members: a.f.nodes, NonVoters: a.f.nodes[:1]})
 	}
 	if a.node == a.f.moveTarget {
-		replicas = append(replicas, &kvpb.ReplicaStatus{Keyspace: store.CatalogName, Group: "1/0", Members: a.f.nodes, Leader: a.f.led})
+		replicas = append(replicas, &kvpb.ReplicaStatus{Keyspace: contract.CatalogName, Group: "1/0", Members: a.f.nodes, Leader: a.f.led})
 	}
 	return &kvpb.StatusResponse{Node: a.node, Cluster: cluster, Ready: true, Start: start, Version: a.f.ran[a.node], Replicas: replicas}, nil
 }

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
-	"github.com/dialkv/dialkv/store"
 )
 
 const (
@@ -93,7 +93,7 @@ func (r *rebalancing) awaitMove(ctx context.Context) (*kvpb.ReplicaMove, error) 
 			return moves[i], nil
 		}
 	}
-	return nil, store.Expired(ctx, "a replica to move to "+r.added)
+	return nil, contract.Expired(ctx, "a replica to move to "+r.added)
 }
 
 // disturb returns the fault that disturbs the move, or nil.
@@ -106,7 +106,9 @@ func (r *rebalancing) disturb(ctx context.Context) *fault {
 		f = r.kill([]string{r.added})
 	case killCoordinator:
 		replicas := r.view.status(ctx, r.added).GetReplicas()
-		i := slices.IndexFunc(replicas, func(s *kvpb.ReplicaStatus) bool { return s.GetKeyspace() == store.CatalogName && s.GetLeader() != "" })
+		i := slices.IndexFunc(replicas, func(s *kvpb.ReplicaStatus) bool {
+			return s.GetKeyspace() == contract.CatalogName && s.GetLeader() != ""
+		})
 		if i < 0 {
 			return nil
 		}

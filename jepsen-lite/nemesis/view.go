@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -255,7 +256,7 @@ func (v *view) awaitApplied(ctx context.Context, node string) error {
 // and of the cp groups of the run.
 func (v *view) votesEverywhere(ctx context.Context, node string) error {
 	for _, r := range v.status(ctx, node).GetReplicas() {
-		needed := r.GetKeyspace() == store.CatalogName || slices.Contains(v.keyspaces, r.GetKeyspace())
+		needed := r.GetKeyspace() == contract.CatalogName || slices.Contains(v.keyspaces, r.GetKeyspace())
 		if needed && len(r.GetMembers())-len(r.GetNonVoters()) < len(v.nodes) {
 			return unhealed(fmt.Sprintf("group %s has only the members %s", r.GetGroup(), strings.Join(r.GetMembers(), ",")))
 		}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dialkv/dialkv/jepsen-lite/backupcheck"
+	"github.com/dialkv/dialkv/jepsen-lite/internal/backupcheck"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 )
 

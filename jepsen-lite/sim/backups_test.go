@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/jepsen-lite/backupcheck"
 	"github.com/dialkv/dialkv/jepsen-lite/bugs"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
+	"github.com/dialkv/dialkv/jepsen-lite/internal/backupcheck"
 )
 
 // TestBackupsAreSavedAmongFaults uses the faults of -sim.faults.

@@ -41,6 +41,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/storeerr"
@@ -54,7 +55,7 @@ import (
 	"github.com/dialkv/dialkv/store/ap/internal/tracker"
 )
 
-// Replica is this node's copy of one ap group. It implements [store.Replica].
+// Replica is this node's copy of one ap group. It implements [contract.Replica].
 type Replica struct {
 	cfg     Config
 	applier *state.Applier   // changes the state
@@ -68,7 +69,7 @@ type Replica struct {
 	running atomic.Bool
 }
 
-var _ store.Replica = (*Replica)(nil)
+var _ contract.Replica = (*Replica)(nil)
 
 // Open reads the state of the replica and draws its actor. The replica starts no goroutine and
 // serves nothing before Run.
@@ -151,9 +152,9 @@ func (r *Replica) admit(ctx context.Context, op, from string) error {
 func (r *Replica) Size() uint64 { return r.applier.Size() }
 
 // Status returns the state of the replica. It is cheap and asks no other node.
-func (r *Replica) Status() store.Status {
+func (r *Replica) Status() contract.Status {
 	p := r.tracker.Current()
-	s := store.Status{
+	s := contract.Status{
 		Group:   r.cfg.Group,
 		Mode:    store.AP,
 		Node:    r.cfg.Node,

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -79,7 +80,7 @@ func (r *Replica) collectWrites(ctx context.Context, absent []string) ([]string,
 		case <-limit.C:
 			return lacks, nil
 		case <-ctx.Done():
-			return nil, store.Expired(ctx, "the writes of other members")
+			return nil, contract.Expired(ctx, "the writes of other members")
 		}
 	}
 }

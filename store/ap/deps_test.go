@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
@@ -206,7 +207,7 @@ func TestWhatIsSettledElsewhereIsForgotten(t *testing.T) {
 
 func TestMarkReachesPeersAlthoughTheCoordinatorHasIt(t *testing.T) {
 	run(t, 2, Config{}, func(w *world) {
-		cause, later, mark := seenOf(t, 100, 4), seenOf(t, 100, 5), seenOf(t, store.CatalogKeyspace, 7)
+		cause, later, mark := seenOf(t, 100, 4), seenOf(t, 100, 5), seenOf(t, contract.CatalogKeyspace, 7)
 		w.depend("n1", "k", cause)
 		if err := w.at("n1").Replace(t.Context(), later, mark); err != nil {
 			t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -42,7 +43,7 @@ func (r *Replica) caughtUp(ctx context.Context, p *tracker.Placed) (bool, error)
 		case <-p.Replaced:
 			return false, nil
 		case <-ctx.Done():
-			return false, r.annotate("join", store.Expired(ctx, "a member to catch up from"))
+			return false, r.annotate("join", contract.Expired(ctx, "a member to catch up from"))
 		}
 	}
 }
@@ -130,7 +131,7 @@ func (r *Replica) awaitUnder(ctx context.Context, p *tracker.Placed, what string
 		case <-r.applier.Stopped():
 			return state.ErrStopped
 		case <-ctx.Done():
-			return store.Expired(ctx, what)
+			return contract.Expired(ctx, what)
 		}
 	}
 }

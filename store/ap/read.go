@@ -10,6 +10,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/scan"
@@ -132,7 +133,7 @@ func (r *Replica) needs(q store.Query) (codec.Need, error) {
 
 // checkQuery returns an error if q is not valid, or an ap keyspace does not support it.
 func checkQuery(q *store.Query) error {
-	if err := q.Check(); err != nil {
+	if err := contract.CheckQuery(*q); err != nil {
 		return err
 	}
 	if q.Leases {
@@ -294,7 +295,7 @@ const watchOpen = 400 * time.Millisecond
 // If a replica has received nothing from any peer for some seconds, it ends the watch with
 // Unavailable, so that the client tries another node. It accepts the watch again if the client
 // returns.
-func (r *Replica) Watch(ctx context.Context, q store.WatchQuery) (store.Changes, error) {
+func (r *Replica) Watch(ctx context.Context, q store.WatchQuery) (contract.Changes, error) {
 	w, err := r.watch(ctx, q)
 	if err != nil {
 		return nil, r.annotate("watch", err)
@@ -303,7 +304,7 @@ func (r *Replica) Watch(ctx context.Context, q store.WatchQuery) (store.Changes,
 }
 
 func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*feed.Watch, error) {
-	if err := cmp.Or(q.Check(), r.tracker.CheckServing()); err != nil {
+	if err := cmp.Or(contract.CheckWatch(q), r.tracker.CheckServing()); err != nil {
 		return nil, err
 	}
 	since, given, err := sinceOf(q)

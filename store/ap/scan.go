@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/scan"
+	"github.com/dialkv/dialkv/internal/sys/realtime"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -123,7 +124,7 @@ func (r *Replica) nextPage(ctx context.Context, q store.Query, taken time.Time) 
 	}
 	p.view.Sign(&page, true)
 	if page.Proof = p.proof; p.proof.Fresh {
-		page.Proof.Staleness += store.Elapsed(p.taken, taken)
+		page.Proof.Staleness += realtime.Elapsed(p.taken, taken)
 	}
 	return page, nil
 }

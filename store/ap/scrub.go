@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -104,7 +105,7 @@ func (r *Replica) scrub(
 	seen := 0
 	for key, value := range v.Rows(scan.Range{})(&failed) {
 		if seen++; seen%scan.Stride == 0 && ctx.Err() != nil {
-			return r.annotate("scrub", store.Expired(ctx, "all rows to be read"))
+			return r.annotate("scrub", contract.Expired(ctx, "all rows to be read"))
 		}
 		d, there := digest(key, value)
 		if there && !visit(bucketOf(key), d) {

@@ -3,9 +3,10 @@ package ap
 import (
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/testing/storetest"
 	"github.com/dialkv/dialkv/store"
-	"github.com/dialkv/dialkv/store/storetest"
 )
 
 func TestReplicasKeepTheContract(t *testing.T) {
@@ -25,10 +26,10 @@ func TestReplicasKeepTheContract(t *testing.T) {
 func keepsTheContract(t *testing.T, n int, cfg Config) {
 	storetest.Run(t, storetest.Config{
 		Mode: store.AP, Policy: cfg.Policy, In: linktest.Bubble,
-		Open: func(t *testing.T) []store.Replica {
+		Open: func(t *testing.T) []contract.Replica {
 			w := newWorld(t, n, cfg)
 			t.Cleanup(w.stopAll)
-			var replicas []store.Replica
+			var replicas []contract.Replica
 			for _, name := range w.names {
 				replicas = append(replicas, w.at(name))
 			}

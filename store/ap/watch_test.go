@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -18,7 +19,7 @@ import (
 
 var everything = store.WatchQuery{All: true}
 
-func (w *world) watch(node string, q store.WatchQuery) store.Changes {
+func (w *world) watch(node string, q store.WatchQuery) contract.Changes {
 	w.t.Helper()
 	changes, err := w.at(node).Watch(w.t.Context(), q)
 	if err != nil {
@@ -28,9 +29,9 @@ func (w *world) watch(node string, q store.WatchQuery) store.Changes {
 }
 
 // changesOf takes n changes, leaving out notices of progress.
-func (w *world) changesOf(c store.Changes, n int) []store.Change {
+func (w *world) changesOf(c contract.Changes, n int) []contract.Change {
 	w.t.Helper()
-	var list []store.Change
+	var list []contract.Change
 	for len(list) < n {
 		change := w.step(c)
 		if len(change.Events) > 0 {
@@ -40,7 +41,7 @@ func (w *world) changesOf(c store.Changes, n int) []store.Change {
 	return list
 }
 
-func (w *world) step(c store.Changes) store.Change {
+func (w *world) step(c contract.Changes) contract.Change {
 	w.t.Helper()
 	ctx, cancel := within(10 * time.Second)
 	defer cancel()
@@ -51,7 +52,7 @@ func (w *world) step(c store.Changes) store.Change {
 	return change
 }
 
-func eventsOf(list []store.Change) (texts []string) {
+func eventsOf(list []contract.Change) (texts []string) {
 	for _, c := range list {
 		for _, e := range c.Events {
 			texts = append(texts, fmt.Sprintf("%s=%s", e.Key, e.Values))
@@ -60,7 +61,7 @@ func eventsOf(list []store.Change) (texts []string) {
 	return texts
 }
 
-func (w *world) shows(list []store.Change, want ...string) {
+func (w *world) shows(list []contract.Change, want ...string) {
 	w.t.Helper()
 	if got := eventsOf(list); !slices.Equal(got, want) {
 		w.t.Errorf("the watch shows %q, want %q", got, want)
@@ -192,7 +193,7 @@ func TestWatchThatMovesHasNoGapAndNoDuplicate(t *testing.T) {
 			go func() { clients.Wait(); close(done) }()
 			clients.Go(func() { w.cuts() })
 			var watchers sync.WaitGroup
-			seen := make([][]store.Change, 4)
+			seen := make([][]contract.Change, 4)
 			for i := range seen {
 				watchers.Go(func() { seen[i] = w.roam(uint64(i), done) })
 			}
@@ -220,7 +221,7 @@ func (w *world) cuts() {
 
 // roam watches from the first write on, each time for a while, at any member that takes
 // it, until some time after done.
-func (w *world) roam(seed uint64, done <-chan struct{}) (all []store.Change) {
+func (w *world) roam(seed uint64, done <-chan struct{}) (all []contract.Change) {
 	rng := rand.New(rand.NewPCG(seed, 7))
 	q := store.WatchQuery{All: true, From: 1}
 	var over time.Time
@@ -259,7 +260,7 @@ func (w *world) roam(seed uint64, done <-chan struct{}) (all []store.Change) {
 }
 
 // judge checks what a watch of everything has returned against all writes.
-func (o oracle) judge(t *testing.T, r *Replica, list []store.Change) {
+func (o oracle) judge(t *testing.T, r *Replica, list []contract.Change) {
 	t.Helper()
 	once := map[string]bool{}
 	for _, c := range list {
@@ -366,10 +367,10 @@ func TestWatchOfAReplicaThatWasSentASnapshotIsCompacted(t *testing.T) {
 			t.Fatal("nothing was merged")
 		}
 		w.put("n2", "after", "v")
-		for _, c := range []store.Changes{changes, w.watch("n2", store.WatchQuery{All: true, Since: old.Entry})} {
+		for _, c := range []contract.Changes{changes, w.watch("n2", store.WatchQuery{All: true, Since: old.Entry})} {
 			var err error
 			for err == nil {
-				var change store.Change
+				var change contract.Change
 				change, err = c.Next(w.t.Context())
 				for _, e := range change.Events {
 					t.Errorf("a change behind what was merged: %+v", e)
@@ -398,9 +399,9 @@ func TestWatchOfAReplicaThatHearsOfNobodyEnds(t *testing.T) {
 		w.cut([]string{"n1"}, []string{"n3"})
 		var err error
 		began := time.Now()
-		last := store.Change{}
+		last := contract.Change{}
 		for err == nil {
-			var c store.Change
+			var c contract.Change
 			if c, err = changes.Next(w.t.Context()); err == nil {
 				last = c
 			}
@@ -423,8 +424,8 @@ func TestWatchReturnsEveryChangeOfFullBatches(t *testing.T) {
 			want = append(want, fmt.Sprintf("k=[%d]", i))
 		}
 		changes := w.watch("n1", store.WatchQuery{All: true, From: 1})
-		var got []store.Change
-		for c := (store.Change{}); c.Revision < uint64(len(want)); {
+		var got []contract.Change
+		for c := (contract.Change{}); c.Revision < uint64(len(want)); {
 			c = w.step(changes)
 			got = append(got, c)
 		}

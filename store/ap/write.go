@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/storeerr"
@@ -154,7 +155,7 @@ func (r *Replica) expandClosures(w *state.Write) error {
 }
 
 func (r *Replica) check(c store.Command) error {
-	if err := c.Check(); err != nil {
+	if err := contract.CheckCommand(c); err != nil {
 		return err
 	}
 	invalid := func(msg, try string) error { return &store.Error{Code: store.Invalid, Msg: msg, Try: try} }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
@@ -202,7 +203,7 @@ func seenOfMany(t *testing.T, first, n uint64) (d token.Deps) {
 func TestFullGroupReplacesItsDependenciesByAMark(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		full, mark := seenOfMany(t, 100, token.MaxGroups-1), seenOf(t, store.CatalogKeyspace, 7)
+		full, mark := seenOfMany(t, 100, token.MaxGroups-1), seenOf(t, contract.CatalogKeyspace, 7)
 		c.depend("k", full)
 		leader := c.leader().replica
 		if err := leader.Replace(within(t, time.Second), seenOf(t, 99, 1), mark); !errors.Is(err, store.TooManyDeps) {
@@ -239,7 +240,7 @@ func TestWriteWithoutRoomCanBeRepeatedUnderItsNumber(t *testing.T) {
 			t.Fatalf("%d of 2 writes were refused", len(refused))
 		}
 		put := <-refused
-		put.Deps = seenOf(t, store.CatalogKeyspace, 7).Encode()
+		put.Deps = seenOf(t, contract.CatalogKeyspace, 7).Encode()
 		if _, err := leader.Write(within(t, time.Second), put); err != nil {
 			t.Error(err)
 		}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/realtime"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
@@ -26,7 +27,7 @@ func proofAge(proof *time.Time, began time.Time) (age time.Duration, known bool)
 	if proof == nil {
 		return 0, false
 	}
-	age, known = store.Age(*proof, began)
+	age, known = realtime.Age(*proof, began)
 	return max(0, age), known // the proof may be younger than the read
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -40,7 +41,7 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (page store.Page, err
 			page, err = store.Page{}, r.opError(err, name)
 		}
 	}()
-	if err := q.Check(); err != nil {
+	if err := contract.CheckQuery(q); err != nil {
 		return page, err
 	}
 	if err := r.enter(ctx); err != nil {
@@ -169,7 +170,7 @@ func (r *Replica) acquireView(ctx context.Context, q *store.Query, began time.Ti
 	var applied string // event for the trace
 	if needsIndex {
 		v.waitedFor, applied = "read index", "applied up to the read index"
-		confirmed, err := r.sharedReadIndex(ctx, q.Batch)
+		confirmed, err := r.sharedReadIndex(ctx)
 		if err != nil {
 			return v, r.indexError(ctx, *q, began, err)
 		}
@@ -220,11 +221,12 @@ func (r *Replica) awaitView(ctx context.Context, index uint64, session seen) (*k
 // Sharing is linearizable because all reads of a batch had arrived before the first one asked. The
 // round thus began after each of them was invoked, and its index covers every write that was
 // acknowledged before any of them.
-func (r *Replica) sharedReadIndex(ctx context.Context, batch *store.ReadBatch) (*store.ReadIndex, error) {
+func (r *Replica) sharedReadIndex(ctx context.Context) (*contract.ReadIndex, error) {
+	batch := contract.ReadBatchOf(ctx)
 	if shared := batch.Index(r); shared != nil {
 		return shared, nil
 	}
-	together := func(groups []store.GroupID) map[store.GroupID]*store.ReadIndex {
+	together := func(groups []store.GroupID) map[store.GroupID]*contract.ReadIndex {
 		return r.cfg.Mux.ReadIndexes(ctx, groups)
 	}
 	if shared := batch.Confirm(r.cfg.Group, together); shared != nil {
@@ -268,7 +270,7 @@ func (r *Replica) applyError(ctx context.Context, q store.Query, began time.Time
 	case ctx.Err() == nil:
 		return err
 	case index > 0:
-		return r.indexError(ctx, q, began, store.Expired(ctx, "this replica to catch up with the leader"))
+		return r.indexError(ctx, q, began, contract.Expired(ctx, "this replica to catch up with the leader"))
 	}
 	return after.notReceived(context.Cause(ctx))
 }
@@ -285,7 +287,7 @@ func (r *Replica) Changed(ctx context.Context, since uint64) (uint64, error) {
 	case <-r.group.Done():
 		return 0, r.opError(r.stopping(), "watch")
 	case <-ctx.Done():
-		return 0, r.opError(store.Expired(ctx, "the replica to catch up"), "watch")
+		return 0, r.opError(contract.Expired(ctx, "the replica to catch up"), "watch")
 	}
 	v, err := r.machine.Await(ctx, func(v *kvstate.View) bool { return v.Revision > since })
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
@@ -54,21 +55,21 @@ func TestStrongReadsThatArrivedTogetherShareAReadIndex(t *testing.T) {
 		c := newCluster(t, 3, seldom)
 		c.put("k", "1")
 		leader := c.leader().replica
-		read := func(batch *store.ReadBatch, want string) (rounds uint64) {
+		read := func(batch *contract.ReadBatch, want string) (rounds uint64) {
 			before := leader.Figures().Rounds
-			page, err := leader.Read(within(t, time.Minute), store.Query{Key: "k", Level: store.Strong, Batch: batch})
+			page, err := leader.Read(contract.WithReadBatch(within(t, time.Minute), batch), store.Query{Key: "k", Level: store.Strong})
 			if err != nil || shown(page) != want || page.Proof.Served != store.Strong {
 				t.Errorf("%v, %v, want %s", page, err, want)
 			}
 			return leader.Figures().Rounds - before
 		}
 		read(nil, "1") // the leader may have just been elected
-		batch := new(store.ReadBatch)
+		batch := new(contract.ReadBatch)
 		if first, second := read(batch, "1"), read(batch, "1"); first == 0 || second != 0 { // a round may have to be repeated
 			t.Errorf("%d and %d rounds", first, second)
 		}
 		c.put("k", "2")
-		if later := read(new(store.ReadBatch), "2"); later == 0 {
+		if later := read(new(contract.ReadBatch), "2"); later == 0 {
 			t.Errorf("%d rounds for a read of another message", later)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/feed/keyindex"
@@ -28,13 +29,13 @@ const (
 // revision after the last one that it received. If a replica cannot prove for some seconds that it
 // receives changes, the watch ends with Unavailable, and the client should continue at another
 // node.
-func (r *Replica) Watch(ctx context.Context, q store.WatchQuery) (store.Changes, error) {
+func (r *Replica) Watch(ctx context.Context, q store.WatchQuery) (contract.Changes, error) {
 	w, err := r.watch(ctx, q)
 	return w, r.opError(err, "watch")
 }
 
-func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (store.Changes, error) {
-	if err := q.Check(); err != nil {
+func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (contract.Changes, error) {
+	if err := contract.CheckWatch(q); err != nil {
 		return nil, err
 	}
 	if q.Since != nil {
@@ -95,7 +96,7 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (store.Changes,
 // ChangesAfter returns the changes after the state that the entry names, and the entry of the current
 // state. Unlike Watch it needs no contact with the group. It returns Compacted if the history does not
 // reach back that far, or if there are more than feed.BatchChanges changes.
-func (r *Replica) ChangesAfter(ctx context.Context, e store.Entry) (list []store.Change, current store.Entry, err error) {
+func (r *Replica) ChangesAfter(ctx context.Context, e store.Entry) (list []contract.Change, current store.Entry, err error) {
 	after, err := seenIn(e)
 	if err != nil {
 		return nil, nil, err
@@ -180,14 +181,14 @@ func (c *cursor) Opened() uint64          { return c.opened }
 func (c *cursor) Position() feed.Position { return feed.Position{Index: c.Index()} }
 func (c *cursor) SkipTo(m feed.Position)  { c.next = m.Index + 1 }
 
-func (c *cursor) Progress() (store.Change, error) {
+func (c *cursor) Progress() (contract.Change, error) {
 	if proof := c.fresh.proof(); proof == nil || time.Since(*proof) > c.fresh.watchLimit() {
-		return store.Change{}, c.fresh.noProof()
+		return contract.Change{}, c.fresh.noProof()
 	}
-	return store.Change{Revision: c.Index(), Entry: kvstate.EntryOf(c.epoch, c.Index())}, nil
+	return contract.Change{Revision: c.Index(), Entry: kvstate.EntryOf(c.epoch, c.Index())}, nil
 }
 
-func (c *cursor) Read(f feed.Filter, until uint64) ([]store.Change, <-chan struct{}, error) {
+func (c *cursor) Read(f feed.Filter, until uint64) ([]contract.Change, <-chan struct{}, error) {
 	v := c.machine.Current()
 	switch {
 	case v == nil:
@@ -217,7 +218,7 @@ func (c *cursor) Read(f feed.Filter, until uint64) ([]store.Change, <-chan struc
 }
 
 // readView returns one batch of the changes up to a revision of the view.
-func (c *cursor) readView(v *kvstate.View, f feed.Filter, until uint64) ([]store.Change, error) {
+func (c *cursor) readView(v *kvstate.View, f feed.Filter, until uint64) ([]contract.Change, error) {
 	var batch feed.Batch
 	err := v.Read(v.Context(), func(r *engine.Reader) error {
 		err := c.collect(&batch, v, r, f, until)
@@ -302,8 +303,8 @@ func eventsOf(r *engine.Reader, row kvstate.Change, f feed.Filter) (events []sto
 }
 
 // changeOf returns the next change of the cursor.
-func (c *cursor) changeOf(v *kvstate.View, revision uint64, events []store.Event) store.Change {
-	change := store.Change{Revision: revision, Events: events, Entry: kvstate.EntryOf(v.Epoch, revision)}
+func (c *cursor) changeOf(v *kvstate.View, revision uint64, events []store.Event) contract.Change {
+	change := contract.Change{Revision: revision, Events: events, Entry: kvstate.EntryOf(v.Epoch, revision)}
 	change.Deps, change.AllDeps = v.Deps.Since(c.told)
 	c.told = v.Deps
 	return change

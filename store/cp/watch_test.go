@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
@@ -18,7 +19,7 @@ import (
 )
 
 // watch begins a watch that must begin.
-func (m *member) watch(t *testing.T, q store.WatchQuery) store.Changes {
+func (m *member) watch(t *testing.T, q store.WatchQuery) contract.Changes {
 	t.Helper()
 	w, err := m.replica.Watch(t.Context(), q)
 	if err != nil {
@@ -28,7 +29,7 @@ func (m *member) watch(t *testing.T, q store.WatchQuery) store.Changes {
 }
 
 // seen collects changes up to a revision as "revision key=value …".
-func seen(t *testing.T, w store.Changes, until uint64) []string {
+func seen(t *testing.T, w contract.Changes, until uint64) []string {
 	t.Helper()
 	var out []string
 	for {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/wake"
@@ -166,7 +167,7 @@ func checkCommand(c *store.Command) error {
 			Try: "a key of its own, and a txn where several must agree",
 		}
 	}
-	return c.Check()
+	return contract.CheckCommand(*c)
 }
 
 // These tables translate the constants of package store into those of the log. Commands are checked

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -303,7 +304,7 @@ func (f *flow) served(ctx context.Context, then time.Time) (time.Time, error) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return time.Time{}, store.Expired(ctx, "a call that is served: "+f.name)
+			return time.Time{}, contract.Expired(ctx, "a call that is served: "+f.name)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package health
 import (
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/realtime"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -124,4 +125,6 @@ func isEvidence(at, since, now time.Time) bool {
 }
 
 // within reports whether less than d has passed since t, including any time in which the machine was suspended.
-func within(d time.Duration, t, now time.Time) bool { return !t.IsZero() && store.Elapsed(t, now) < d }
+func within(d time.Duration, t, now time.Time) bool {
+	return !t.IsZero() && realtime.Elapsed(t, now) < d
+}

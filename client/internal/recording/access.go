@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/store"
 )
@@ -139,18 +140,18 @@ func (c *Call) Write(cmd store.Command, fenced bool) (done func(store.Result, er
 	switch {
 	case cmd.Op == store.Transact:
 		steps = slices.Concat(cmd.Txn.Then, cmd.Txn.Else)
-	case cmd.Op.Has(store.OpChangesRange):
+	case contract.Has(cmd.Op, contract.OpChangesRange):
 		c.log.Untrack(c.Keyspace, cmd.Prefix, "DeletePrefix")
 	}
 	c.log.update(func(now Moment) {
 		for _, s := range steps {
 			switch {
-			case s.Op.Has(store.OpChangesValue):
+			case contract.Has(s.Op, contract.OpChangesValue):
 				w.Changes = append(w.Changes, Change{s.Op, s.Key, cmd.Field, preview(s.Value)})
 				if s.TTL != 0 || s.Lease != 0 {
 					c.log.untrack(Untracked{c.Keyspace, s.Key, false, now.Time + s.TTL, "its TTL or lease may have expired"})
 				}
-			case s.Op.Has(store.OpIsStep | store.OpNeedsWrite): // the value stays, with a new revision
+			case contract.Has(s.Op, contract.OpIsStep|contract.OpNeedsWrite): // the value stays, with a new revision
 				c.log.untrack(Untracked{c.Keyspace, s.Key, false, now.Time, "a change of its TTL"})
 			}
 		}
@@ -183,7 +184,7 @@ func (c *Call) replay(txn *store.Txn, r store.Result) (changes []Change) {
 		if s.Op == store.Increment {
 			s.Value = r.Steps[i].Value
 		}
-		if s.Op.Has(store.OpChangesValue) {
+		if contract.Has(s.Op, contract.OpChangesValue) {
 			changes = append(slices.DeleteFunc(changes, sameKey), Change{Op: s.Op, Key: s.Key, Value: preview(s.Value)})
 		} else if s.Op == store.Get && !slices.ContainsFunc(changes, sameKey) {
 			c.addGet(s.Key, r.Steps[i], r.Proof)

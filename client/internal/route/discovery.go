@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -87,7 +88,7 @@ func (d *Discovery) Fetch(ctx context.Context, keyspace string) (err error) {
 	acquired := deadline.Acquire(ctx, d.fetching)
 	stop()
 	if !acquired {
-		return store.Expired(ctx, "the topology")
+		return contract.Expired(ctx, "the topology")
 	}
 	defer func() { <-d.fetching }()
 	if d.router.lastFetch().After(asked) && (keyspace == "" || d.router.Keyspace(keyspace) != nil) {
@@ -102,7 +103,7 @@ func (d *Discovery) Fetch(ctx context.Context, keyspace string) (err error) {
 			d.unanswered = failedFetch{began, err}
 		}
 	}()
-	r := race{d: d, keyspace: keyspace, err: store.Expired(ctx, "the topology")}
+	r := race{d: d, keyspace: keyspace, err: contract.Expired(ctx, "the topology")}
 	nodes, seeds := d.endpoints()
 	for range rounds {
 		nodes = r.run(ctx, nodes)

@@ -7,7 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/sys/realtime"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
@@ -81,7 +83,7 @@ func (n *Numbers) Next(ctx context.Context) (_ Number, waited bool, err error) {
 		select {
 		case <-freed:
 		case <-ctx.Done():
-			return Number{}, true, store.Expired(ctx, "earlier writes of this client")
+			return Number{}, true, contract.Expired(ctx, "earlier writes of this client")
 		}
 	}
 }
@@ -111,7 +113,7 @@ func (n *Numbers) inUse() *ledger {
 // openLedger opens a session, unless another caller does so first.
 func (n *Numbers) openLedger(ctx context.Context) (*ledger, error) {
 	if !deadline.Acquire(ctx, n.opening) {
-		return nil, store.Expired(ctx, "the leader to respond to an earlier write")
+		return nil, contract.Expired(ctx, "the leader to respond to an earlier write")
 	}
 	defer func() { <-n.opening }()
 	if l := n.current.Load(); l != nil {
@@ -130,7 +132,7 @@ func (n *Numbers) openLedger(ctx context.Context) (*ledger, error) {
 func (l *ledger) idle() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.open) == 0 && store.Elapsed(l.used, time.Now()) > maxIdle
+	return len(l.open) == 0 && realtime.Elapsed(l.used, time.Now()) > maxIdle
 }
 
 // tryAdd returns the next number if it is within the window, and otherwise a channel that is closed when a write ends.

@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -46,13 +47,13 @@ func (n *trivial) Topology() shard.Topology                   { return n.topolog
 func (n *trivial) Replica(store.GroupID) (rpc.Replica, bool)  { return n, true }
 func (n *trivial) Peer(store.GroupID) (rpc.PeerReplica, bool) { return nil, false }
 func (n *trivial) Sessions() rpc.Sessions                     { return unsigned{} }
-func (n *trivial) Status() store.Status                       { return store.Status{} }
+func (n *trivial) Status() contract.Status                    { return contract.Status{} }
 func (n *trivial) Run(ctx context.Context) error              { return nil }
 func (n *trivial) Keyspace(context.Context, uint64, string) (*shard.Keyspace, error) {
 	return &n.topology.Keyspaces[0], nil
 }
 
-func (n *trivial) Watch(context.Context, store.WatchQuery) (store.Changes, error) {
+func (n *trivial) Watch(context.Context, store.WatchQuery) (contract.Changes, error) {
 	return nil, store.Unsupported
 }
 
@@ -152,7 +153,7 @@ func (l *line) wait(began *int) {
 		*began++
 		mu.Unlock()
 		<-ctx.Done()
-		return store.Result{}, store.Expired(ctx, "a majority")
+		return store.Result{}, contract.Expired(ctx, "a majority")
 	}
 }
 
@@ -287,7 +288,7 @@ func TestDeadlineTravelsAndTheAnswerComesWithinIt(t *testing.T) {
 			deadline, _ := ctx.Deadline()
 			left = time.Until(deadline)
 			<-ctx.Done()
-			return store.Result{}, store.Expired(ctx, "a majority")
+			return store.Result{}, contract.Expired(ctx, "a majority")
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()

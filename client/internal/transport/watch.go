@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
@@ -92,7 +93,7 @@ func (s *stream) open(life, ctx context.Context, cc *Conn, desc *grpc.StreamDesc
 	defer deadline.ExtendWhile(ctx, cc.Transfers.Delays)()
 	came, err := begin()
 	if !inTime() && err == nil {
-		err = store.Expired(ctx, "the watch to begin")
+		err = contract.Expired(ctx, "the watch to begin")
 	}
 	if err != nil {
 		end()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -188,7 +189,7 @@ func (g *groupWatcher) awaitRemoval(life context.Context) error {
 	var removed removal
 	select {
 	case <-life.Done():
-		return store.Expired(life, "a change")
+		return contract.Expired(life, "a change")
 	case removed = <-g.subscription.removed:
 	}
 	g.stranded = removed.err == errStranded

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/sys/wake"
-	"github.com/dialkv/dialkv/store"
 )
 
 // An inbox is full at one of these limits. It takes a change of any size while it is not full.
@@ -135,7 +135,7 @@ func (in *inbox) awaitRoom(ctx context.Context) error {
 	case <-room:
 		return nil
 	case <-ctx.Done():
-		return store.Expired(ctx, "somebody to take the change")
+		return contract.Expired(ctx, "somebody to take the change")
 	}
 }
 

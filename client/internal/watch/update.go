@@ -22,7 +22,7 @@ type Update struct {
 	Token    []byte // replaces Entry and Deps if the client of a node serves the watch
 	Err      error  // if set, no other field is
 
-	allDeps bool   // see store.Change
+	allDeps bool   // see contract.Change
 	since   string // ap: the position after the update, if the client of a node serves the watch
 	rewound bool   // it only says that the next update of the group may not cover the previous one
 	size    int    // of the events

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -122,11 +123,11 @@ func (v *verifier) readManifest() (*logpb.BackupManifest, error) {
 // checkManifest returns an error unless the file has every group that the manifest lists. It also checks
 // the names that commands print.
 func (v *verifier) checkManifest(m *logpb.BackupManifest) error {
-	if errors.Join(store.CheckName("backup", m.GetId()), store.CheckName("cluster", m.GetCluster())) != nil {
+	if errors.Join(contract.CheckName("backup", m.GetId()), contract.CheckName("cluster", m.GetCluster())) != nil {
 		return fmt.Errorf("%w: its manifest has no valid ID", backup.ErrDamaged)
 	}
 	for _, k := range m.GetKeyspaces() {
-		if store.CheckName("keyspace", k.GetName()) != nil || k.GetGroups() == 0 || len(k.GetSaved()) != int(k.GetGroups()) {
+		if contract.CheckName("keyspace", k.GetName()) != nil || k.GetGroups() == 0 || len(k.GetSaved()) != int(k.GetGroups()) {
 			return fmt.Errorf("%w: the definition of keyspace %.70q is not valid", backup.ErrDamaged, k.GetName())
 		}
 		for number, listed := range k.GetSaved() {
@@ -140,7 +141,7 @@ func (v *verifier) checkManifest(m *logpb.BackupManifest) error {
 
 func (s section) matches(mode string, listed *logpb.BackupGroup) bool {
 	for _, node := range listed.GetLacks() {
-		if store.CheckName("node", node) != nil {
+		if contract.CheckName("node", node) != nil {
 			return false
 		}
 	}

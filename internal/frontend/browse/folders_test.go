@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -20,8 +21,8 @@ func listSorted(t interface{ Fatal(...any) }, keys []string, prefix, after strin
 	})
 	for more := true; more; scans++ {
 		q := l.nextQuery()
-		if first := (store.Query{Key: q.Key, Limit: max(1, q.Limit)}); first.Check() != nil {
-			t.Fatal(first.Check())
+		if first := (store.Query{Key: q.Key, Limit: max(1, q.Limit)}); contract.CheckQuery(first) != nil {
+			t.Fatal(contract.CheckQuery(first))
 		}
 		from, _ := slices.BinarySearch(keys, max(q.Key, q.Prefix))
 		more = l.consume(func(yield func(client.Item, error) bool) {

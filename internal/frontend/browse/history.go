@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -90,7 +91,7 @@ func (h *History) Reach() string {
 // It watches the key from the first revision, and again after each gap. Nodes of earlier releases do not say
 // where a gap ends, so with them it returns Compacted if changes are missing.
 func HistoryOf(ctx context.Context, c *client.Client, keyspace, key string, limit int, opts ...client.Option) (History, error) {
-	if err := store.CheckKey(key); err != nil {
+	if err := contract.CheckKey(key); err != nil {
 		return History{}, err
 	}
 	k := c.Keyspace(keyspace)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/admission"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -147,8 +148,8 @@ func (s *Service) resume(r interface {
 	GetKeyspace() string
 	GetToken() []byte
 }) (*client.Session, error) {
-	if r.GetKeyspace() == store.CatalogName {
-		return nil, &store.Error{Code: store.Denied, Keyspace: store.CatalogName, Msg: "the catalog's keyspace is for nodes", Try: hint.ListKeyspaces.Try()}
+	if r.GetKeyspace() == contract.CatalogName {
+		return nil, &store.Error{Code: store.Denied, Keyspace: contract.CatalogName, Msg: "the catalog's keyspace is for nodes", Try: hint.ListKeyspaces.Try()}
 	}
 	if _, err := token.Decode(r.GetToken()); err != nil { // ResumeSession takes longer ones
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
@@ -77,7 +78,7 @@ func next(ctx context.Context, w *client.Watch) (*kvpb.WatchResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	response := protocol.ToChange(store.Change{Revision: c.Revision, Events: c.Events})
+	response := protocol.ToChange(contract.Change{Revision: c.Revision, Events: c.Events})
 	response.KeyspaceId, response.Shard, response.Since = c.Group.Keyspace, c.Group.Shard, c.Resume
 	return response, nil
 }

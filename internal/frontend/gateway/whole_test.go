@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -32,7 +33,7 @@ type node struct {
 	group   store.GroupID // that was asked last
 	page    store.Page
 	result  store.Result
-	changes []store.Change
+	changes []contract.Change
 }
 
 func (n *node) Topology() shard.Topology {
@@ -59,7 +60,7 @@ type replica struct {
 
 func (n *node) Peer(store.GroupID) (rpc.PeerReplica, bool) { return nil, false }
 func (n *node) Sessions() rpc.Sessions                     { return unsigned{} }
-func (n *node) Status() store.Status                       { return store.Status{Revision: 9} }
+func (n *node) Status() contract.Status                    { return contract.Status{Revision: 9} }
 func (n *node) Run(context.Context) error                  { return nil }
 
 func (r replica) Read(_ context.Context, q store.Query) (store.Page, error) {
@@ -75,18 +76,18 @@ func (r replica) Write(_ context.Context, c store.Command) (store.Result, error)
 	return r.result, nil
 }
 
-func (r replica) Watch(_ context.Context, q store.WatchQuery) (store.Changes, error) {
+func (r replica) Watch(_ context.Context, q store.WatchQuery) (contract.Changes, error) {
 	r.group, r.watched = r.id, q
 	return &said{r.changes}, nil
 }
 
 // said is a watch that says what it has and then falls too far behind.
-type said struct{ left []store.Change }
+type said struct{ left []contract.Change }
 
 func (s *said) Close() {}
-func (s *said) Next(context.Context) (store.Change, error) {
+func (s *said) Next(context.Context) (contract.Change, error) {
 	if len(s.left) == 0 {
-		return store.Change{}, store.Compacted
+		return contract.Change{}, store.Compacted
 	}
 	c := s.left[0]
 	s.left = s.left[1:]
@@ -195,7 +196,7 @@ func TestLeasesEnterByTheirGroup(t *testing.T) {
 
 func TestWatchEntersAndItsChangesLeaveInOrder(t *testing.T) {
 	events := []store.Event{{Key: "a1", Deleted: true, Expired: true, Replaced: 4}, {Key: "a2", Value: []byte("v"), Version: 3, Lease: 5}}
-	n := &node{changes: []store.Change{{Revision: 10, Events: events, Entry: revision(10)}, {Revision: 11, Entry: revision(11)}}}
+	n := &node{changes: []contract.Change{{Revision: 10, Events: events, Entry: revision(10)}, {Revision: 11, Entry: revision(11)}}}
 	entering(t, n, func(t *testing.T, gateway kvpb.FrontClient) {
 		w, err := gateway.Watch(t.Context(), &kvpb.WatchRequest{Keyspace: "ks", Shard: 1, Prefix: "a", From: 10})
 		if err != nil {
@@ -251,8 +252,8 @@ func TestFeedThatCannotEnterSaysSo(t *testing.T) {
 			"no position":        {nil, store.Invalid},
 			"a bad token":        {&kvpb.WatchRequest{Keyspace: "ks", All: true, Token: []byte("x")}, store.Invalid},
 			"no shard":           {&kvpb.WatchRequest{Keyspace: "ks", All: true, Shard: 2}, store.Invalid},
-			"the catalog":        {&kvpb.WatchRequest{Keyspace: store.CatalogName, All: true}, store.Denied},
-			"the catalog's ID":   {&kvpb.WatchRequest{Keyspace: "ks", KeyspaceId: store.CatalogKeyspace, All: true}, store.NoSuchKeyspace},
+			"the catalog":        {&kvpb.WatchRequest{Keyspace: contract.CatalogName, All: true}, store.Denied},
+			"the catalog's ID":   {&kvpb.WatchRequest{Keyspace: "ks", KeyspaceId: contract.CatalogKeyspace, All: true}, store.NoSuchKeyspace},
 			"a deleted keyspace": {&kvpb.WatchRequest{Keyspace: "ks", KeyspaceId: 2, All: true}, store.NoSuchKeyspace},
 		} {
 			feed, err := gateway.Feed(t.Context())

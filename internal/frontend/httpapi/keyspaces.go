@@ -6,6 +6,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -71,7 +72,7 @@ func (in newKeyspaceJSON) config() (cfg client.KeyspaceConfig, err error) {
 	if err == nil && in.Durability != "" {
 		cfg.Durability, err = store.ParseDurability(in.Durability)
 	}
-	return cfg, cmp.Or(store.CheckName("keyspace", in.Name), err)
+	return cfg, cmp.Or(contract.CheckName("keyspace", in.Name), err)
 }
 
 // createKeyspace creates a keyspace, and answers when all its groups serve.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
-	"github.com/dialkv/dialkv/store"
 )
 
 // grantJSON asks for a lease.
@@ -19,7 +19,7 @@ func (c *call) grant() (any, error) {
 	if err := c.input(&in); err != nil {
 		return nil, err
 	}
-	ttl, err := parseTTL("ttl", in.TTL, store.CheckTTL)
+	ttl, err := parseTTL("ttl", in.TTL, contract.CheckTTL)
 	if err != nil {
 		return nil, err
 	}

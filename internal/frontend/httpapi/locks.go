@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/store"
 )
 
 // maxLockWait limits how long a request waits for a lock.
@@ -37,7 +37,7 @@ func (c *call) lock() (any, error) {
 	if err := c.input(&in); err != nil {
 		return nil, err
 	}
-	ttl, err := parseTTL("ttl", in.TTL, store.CheckTTL)
+	ttl, err := parseTTL("ttl", in.TTL, contract.CheckTTL)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -38,7 +39,7 @@ func misread(err error, header, try string) error {
 // prepare checks the name of the keyspace, if the route has one, and reads the headers.
 func (c *call) prepare(route string) (err error) {
 	if strings.Contains(route, "{keyspace}") {
-		if err := store.CheckName("keyspace", c.keyspace.Name()); err != nil {
+		if err := contract.CheckName("keyspace", c.keyspace.Name()); err != nil {
 			return err
 		}
 	}
@@ -141,7 +142,7 @@ func (c *call) timeoutOption(text string) (client.Option, error) {
 }
 
 func ttlOption(text string) (client.Option, error) {
-	ttl, err := parseTTL("Kv-TTL", text, store.CheckKeyTTL)
+	ttl, err := parseTTL("Kv-TTL", text, contract.CheckKeyTTL)
 	return client.WithTTL(ttl), err
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/dialkv/dialkv/internal/budget"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/store"
 )
@@ -139,7 +140,7 @@ func (s stepJSON) step(field string) (out store.Step, err error) {
 		out.Delta = *s.Delta
 	}
 	if s.TTL != nil {
-		out.TTL, err = parseTTL(field+".ttl", *s.TTL, store.CheckKeyTTL)
+		out.TTL, err = parseTTL(field+".ttl", *s.TTL, contract.CheckKeyTTL)
 	}
 	return out, err
 }

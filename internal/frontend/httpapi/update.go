@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/store"
 )
@@ -91,7 +92,7 @@ func (c *call) change(in updateJSON) (writeFunc, error) {
 	case in.Incr != nil:
 		return withArgument(c, c.increment, *in.Incr), nil
 	case in.SetTTL != nil:
-		ttl, err := parseTTL("set_ttl", *in.SetTTL, store.CheckKeyTTL)
+		ttl, err := parseTTL("set_ttl", *in.SetTTL, contract.CheckKeyTTL)
 		return withArgument(c, c.keyspace.SetTTL, ttl), err
 	case in.RemoveTTL != nil:
 		return func(ctx context.Context, opts ...client.Option) (client.Result, error) {

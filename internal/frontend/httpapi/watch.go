@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/frontend/jsonbody"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -26,7 +27,7 @@ func (c *call) watch() (any, error) {
 	q := store.WatchQuery{Key: p.text("key"), Prefix: p.text("prefix"), From: p.number("from", 0)}
 	q.All = q.Key == "" && q.Prefix == ""
 	if p.err == nil && p.values.Has("key") {
-		p.err = store.CheckKey(q.Key) // an empty one would mean all keys
+		p.err = contract.CheckKey(q.Key) // an empty one would mean all keys
 	}
 	if p.err != nil {
 		return nil, p.err

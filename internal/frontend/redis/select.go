@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
 	"github.com/dialkv/dialkv/store"
 )
@@ -90,7 +91,7 @@ func (k *call) useKeyspace(text string) error {
 // keyspaceOf returns the name of the keyspace that a client selects by a name or a number.
 func (s *Server) keyspaceOf(selected string) (string, error) {
 	if selected != "0" {
-		return selected, store.CheckName("keyspace", selected)
+		return selected, contract.CheckName("keyspace", selected)
 	}
 	if name := cmp.Or(s.cfg.Keyspace, s.cfg.DefaultKeyspace()); name != "" {
 		return name, nil

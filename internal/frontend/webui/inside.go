@@ -3,14 +3,14 @@ package webui
 import (
 	"net/http"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/store"
 )
 
 // lookInside returns the state of each replica of the group of a key. The nodes check the rights of the user.
 func (p *Page) lookInside(r *http.Request, in keyRequest) (any, error) {
-	if err := store.CheckKey(in.Key); err != nil {
+	if err := contract.CheckKey(in.Key); err != nil {
 		return nil, err
 	}
 	k, err := p.keyspace(r.Context(), in.Keyspace)

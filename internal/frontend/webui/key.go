@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -18,7 +19,7 @@ import (
 // fails.
 func (p *Page) keyspace(ctx context.Context, name string) (shard.Keyspace, error) {
 	if cached := p.topology.Load(); cached != nil {
-		if k, ok := cached.Keyspace(name); ok && k.ID != store.CatalogKeyspace {
+		if k, ok := cached.Keyspace(name); ok && k.ID != contract.CatalogKeyspace {
 			return k, nil
 		}
 	}
@@ -27,7 +28,7 @@ func (p *Page) keyspace(ctx context.Context, name string) (shard.Keyspace, error
 
 // currentKeyspace is like keyspace, but always fetches the topology.
 func (p *Page) currentKeyspace(ctx context.Context, name string) (shard.Keyspace, error) {
-	if err := store.CheckName("keyspace", name); err != nil {
+	if err := contract.CheckName("keyspace", name); err != nil {
 		return shard.Keyspace{}, err
 	}
 	t, err := p.fetchTopology(ctx)
@@ -81,7 +82,7 @@ type shownSibling struct {
 
 // inspect reads the key from each replica of its group directly, without routing.
 func (p *Page) inspect(r *http.Request, in keyRequest) (any, error) {
-	if err := store.CheckKey(in.Key); err != nil {
+	if err := contract.CheckKey(in.Key); err != nil {
 		return nil, err
 	}
 	k, err := p.keyspace(r.Context(), in.Keyspace)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/store"
@@ -43,7 +44,7 @@ func (p *Page) editKey(r *http.Request, in editRequest) (any, error) {
 	if !slices.Contains([]string{"put", "delete", "increment"}, in.Do) {
 		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("unknown action %.40q in the field do", in.Do), Try: "put, delete or increment"}
 	}
-	if err := cmp.Or(store.CheckKey(in.Key), store.CheckValue(in.Value)); err != nil {
+	if err := cmp.Or(contract.CheckKey(in.Key), contract.CheckValue(in.Value)); err != nil {
 		return nil, err
 	}
 	if in.At != "" && !slices.Contains(p.cfg.Cluster.Nodes(), in.At) {
@@ -59,7 +60,7 @@ func (p *Page) editKey(r *http.Request, in editRequest) (any, error) {
 		return nil, &store.Error{Code: store.Unsupported, Keyspace: k.Name, Msg: "the web UI edits fields only of sets and maps, and increments only counters", Try: "a put of the whole value"}
 	}
 	if in.Do == "put" && k.Policy.Fields() {
-		if err := store.CheckField(in.Field); err != nil {
+		if err := contract.CheckField(in.Field); err != nil {
 			return nil, err
 		}
 	}

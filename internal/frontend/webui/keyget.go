@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/browse"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -71,7 +72,7 @@ type held struct {
 
 // getKey reads a key from each of its replicas directly, so that it also answers without a majority.
 func (p *Page) getKey(r *http.Request, in getRequest) (any, error) {
-	if err := store.CheckKey(in.Key); err != nil {
+	if err := contract.CheckKey(in.Key); err != nil {
 		return nil, err
 	}
 	k, err := p.currentKeyspace(r.Context(), in.Keyspace)
@@ -242,7 +243,7 @@ func (p *Page) historyNode(ctx context.Context, k shard.Keyspace, in historyRequ
 
 // keyHistory returns the newest changes of a key, and says which replica they come from and how complete they are.
 func (p *Page) keyHistory(r *http.Request, in historyRequest) (any, error) {
-	if err := store.CheckKey(in.Key); err != nil {
+	if err := contract.CheckKey(in.Key); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), historyTimeout)

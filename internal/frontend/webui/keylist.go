@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/browse"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
@@ -41,7 +42,7 @@ func (p *Page) listKeyspaces(r *http.Request, _ struct{}) (any, error) {
 	}
 	list := []listedKeyspace{}
 	for _, k := range t.Keyspaces {
-		if k.ID != store.CatalogKeyspace && !backup.IsStaging(k.Name) && len(rightsOf(r).Readable(k.Origin())) > 0 {
+		if k.ID != contract.CatalogKeyspace && !backup.IsStaging(k.Name) && len(rightsOf(r).Readable(k.Origin())) > 0 {
 			list = append(list, listedKeyspace{k.Name, k.Mode.String(), policyOf(k)})
 		}
 	}

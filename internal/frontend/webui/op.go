@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -135,7 +136,7 @@ func (p *Page) prepare(ctx context.Context, in opRequest) (o *op, err error) {
 	if in.Do != "get" && in.Do != "put" && in.Do != "delete" {
 		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("unknown action %.40q in the field do", in.Do), Try: "get, put or delete"}
 	}
-	if err := cmp.Or(store.CheckKey(in.Key), store.CheckValue([]byte(in.Value))); err != nil {
+	if err := cmp.Or(contract.CheckKey(in.Key), contract.CheckValue([]byte(in.Value))); err != nil {
 		return nil, err
 	}
 	if o.level, o.bound, err = store.ParseLevelBound(in.Level); err != nil {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/store"
 )
 
 // GroupName names a group for people. A keyspace that has only one group stands for it.
@@ -25,7 +25,7 @@ func (g GroupName) String() string {
 
 // GroupName returns the name of the group with the ID.
 func (s State) GroupName(keyspace, id string) GroupName {
-	if id == store.CatalogGroup.String() {
+	if id == contract.CatalogGroup.String() {
 		return GroupName{Keyspace: "the catalog", ID: id, Only: true}
 	}
 	k, _ := s.Keyspace(keyspace)

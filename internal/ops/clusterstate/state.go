@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
@@ -160,7 +161,7 @@ func New(nodes []string, statuses []*kvpb.StatusResponse) State {
 			s.Balancing = Balancing{b.GetPaused(), int(b.GetRunning()), int(b.GetPlanned()), b.GetWaitsFor()}
 		}
 		for _, r := range statuses[i].GetReplicas() {
-			if r.GetKeyspace() != store.CatalogName {
+			if r.GetKeyspace() != contract.CatalogName {
 				s.add(name, statuses[i].GetCatalog(), r)
 			}
 		}
@@ -196,7 +197,7 @@ func newNode(name string, s *kvpb.StatusResponse) Node {
 		n.State = NoQuorum
 	}
 	for _, r := range s.GetReplicas() {
-		if r.GetKeyspace() != store.CatalogName {
+		if r.GetKeyspace() != contract.CatalogName {
 			n.Groups++
 		}
 		// The detail of a cp replica is that it has no leader, which its group shows.

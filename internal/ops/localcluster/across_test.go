@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
@@ -214,7 +215,7 @@ func TestForgedTokenDelaysOnlyItsHolder(t *testing.T) {
 			t.Fatal(err)
 		}
 		// No real session has a component for the catalog's group.
-		if err := made.Read(store.CatalogGroup, token.EncodeEntry([]token.Component{{N: 1}})); err != nil {
+		if err := made.Read(contract.CatalogGroup, token.EncodeEntry([]token.Component{{N: 1}})); err != nil {
 			t.Fatal(err)
 		}
 		forger.resume(made.String())

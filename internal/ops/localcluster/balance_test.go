@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
@@ -82,7 +83,7 @@ func watchReplicaCounts(t *testing.T, c localcluster.Cluster, want int) (stop fu
 		for {
 			top, _ := cl.Topology(t.Context())
 			for _, k := range top.Keyspaces {
-				if k.ID != store.CatalogKeyspace && slices.ContainsFunc(k.Placement, func(members []string) bool { return len(members) != want }) {
+				if k.ID != contract.CatalogKeyspace && slices.ContainsFunc(k.Placement, func(members []string) bool { return len(members) != want }) {
 					t.Errorf("a client sees %s on %v", k.Name, k.Placement)
 				}
 			}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node"
@@ -60,7 +61,7 @@ func (e Entry) issue(dir string, c certs.Issue) error {
 // userName returns the name of the operating system's user, or admin if dialkv does not accept it.
 func userName() string {
 	u, err := user.Current()
-	if err != nil || store.CheckName("user", u.Username) != nil {
+	if err != nil || contract.CheckName("user", u.Username) != nil {
 		return "admin"
 	}
 	return u.Username

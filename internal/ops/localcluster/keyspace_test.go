@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
@@ -43,7 +44,7 @@ func TestInvalidKeyspacesAreRefused(t *testing.T) {
 			"an unknown conflict policy": {&kvpb.CreateKeyspaceRequest{Name: "a", Mode: "ap", Conflict: "first"}, store.Invalid},
 			"an unknown w":               {&kvpb.CreateKeyspaceRequest{Name: "a", Mode: "ap", W: "two"}, store.Invalid},
 			"a slash in the name":        {&kvpb.CreateKeyspaceRequest{Name: "a/b", Mode: "cp"}, store.Invalid},
-			"the catalog's name":         {&kvpb.CreateKeyspaceRequest{Name: store.CatalogName, Mode: "cp"}, store.Invalid},
+			"the catalog's name":         {&kvpb.CreateKeyspaceRequest{Name: contract.CatalogName, Mode: "cp"}, store.Invalid},
 		} {
 			if err := tryCreate(t, c, "n2", want.r); !errors.Is(err, want.code) {
 				t.Errorf("%s: %v, want %s", name, err, want.code)
@@ -142,7 +143,7 @@ func TestTheCatalogIsForNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer cl.Close()
-		_, err = cl.Keyspace(store.CatalogName).Put(within(t, 2*time.Second), "node/n1", []byte("?"))
+		_, err = cl.Keyspace(contract.CatalogName).Put(within(t, 2*time.Second), "node/n1", []byte("?"))
 		if !errors.Is(err, store.Denied) {
 			t.Errorf("a write to the catalog from outside: %v", err)
 		}

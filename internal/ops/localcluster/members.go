@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -30,7 +31,7 @@ func nextName(used []string) string {
 // checkNew returns an error if a new node cannot have this name, or if the cluster has MaxNodes
 // nodes.
 func checkNew(name string, nodes, removed []string) error {
-	if err := store.CheckName("node", name); err != nil {
+	if err := contract.CheckName("node", name); err != nil {
 		return err
 	}
 	switch {
@@ -134,7 +135,7 @@ func awaitVote(ctx context.Context, c Cluster, name string) error {
 			return nil
 		}
 	}
-	err := store.Expired(ctx, "the vote of "+name+" in the catalog")
+	err := contract.Expired(ctx, "the vote of "+name+" in the catalog")
 	err.Node, err.Try = name, "kvctl cluster status"
 	return err
 }
@@ -143,7 +144,7 @@ func awaitVote(ctx context.Context, c Cluster, name string) error {
 func votes(ctx context.Context, c Cluster, name string) bool {
 	s, _ := clusterstate.Status(ctx, c, name, askWait) // nil, without replicas, if the node does not answer
 	for _, r := range s.GetReplicas() {
-		if r.GetKeyspace() == store.CatalogName {
+		if r.GetKeyspace() == contract.CatalogName {
 			return slices.Contains(r.GetMembers(), name) && !slices.Contains(r.GetNonVoters(), name)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
@@ -288,7 +289,7 @@ func (m *Memory) awaitReady(ctx context.Context, name string) error {
 		}
 		return &store.Error{Code: store.Unavailable, Node: name, Msg: "the node stopped before it was ready"}
 	case <-ctx.Done():
-		e := store.Expired(ctx, name+" to be ready")
+		e := contract.Expired(ctx, name+" to be ready")
 		e.Msg += ": " + m.lacks(context.WithoutCancel(ctx), name)
 		return e
 	}

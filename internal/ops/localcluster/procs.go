@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -305,7 +306,7 @@ func (p *Procs) switchState(ctx context.Context, name string, sig syscall.Signal
 			return nil
 		}
 	}
-	return store.Expired(ctx, name+" to be "+into)
+	return contract.Expired(ctx, name+" to be "+into)
 }
 
 // Restart starts a node again with the data on its disk. A running node is stopped first, in an

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/store"
@@ -71,7 +72,7 @@ func keyspaceIDsOn(names []string, onDisk diskAccess) (map[string]uint64, error)
 	var placed []node.PlacedGroup
 	for _, stock := range stocks {
 		for _, held := range stock.Groups {
-			if held.Group == store.CatalogGroup && held.Revision > newest {
+			if held.Group == contract.CatalogGroup && held.Revision > newest {
 				newest, placed = held.Revision, stock.Placed
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/sys/atomicfile"
 	"github.com/dialkv/dialkv/internal/text/textfile"
@@ -123,7 +124,7 @@ func (r *Registry) file(name string) string {
 
 // Entry returns the entry of a cluster, or NotFound.
 func (r *Registry) Entry(name string) (Entry, error) {
-	if err := store.CheckName("cluster", name); err != nil {
+	if err := contract.CheckName("cluster", name); err != nil {
 		return Entry{}, err
 	}
 	e, err := r.read(name)

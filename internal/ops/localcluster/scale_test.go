@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
-	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
 
@@ -112,7 +112,7 @@ func (c *largeCluster) findKeys() {
 	c.check(err)
 	for _, k := range top.Keyspaces {
 		found := make(map[uint32]bool)
-		for i := 0; k.ID != store.CatalogKeyspace && len(found) < int(k.Groups); i++ {
+		for i := 0; k.ID != contract.CatalogKeyspace && len(found) < int(k.Groups); i++ {
 			if key := strconv.Itoa(i); !found[k.Shard(key)] {
 				found[k.Shard(key)], c.keys = true, append(c.keys, groupKey{k.Name, key, k.Members(k.Shard(key))})
 			}

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
@@ -75,7 +76,7 @@ func (cfg StartConfig) placer() placer {
 // keep running. If a fixed port is in use or a copy of the cluster runs, Start returns Invalid and
 // changes nothing.
 func (r *Registry) Start(ctx context.Context, cfg StartConfig) (*Procs, error) {
-	if err := store.CheckName("cluster", cfg.Name); err != nil {
+	if err := contract.CheckName("cluster", cfg.Name); err != nil {
 		return nil, err
 	}
 	var started []Process
@@ -364,7 +365,7 @@ func (w *waiter) askOverHTTP(ctx context.Context) {
 }
 
 func (w *waiter) expired(ctx context.Context) error {
-	err := store.Expired(ctx, w.name+" to be ready")
+	err := contract.Expired(ctx, w.name+" to be ready")
 	err.Node, err.Try = w.name, "kvctl cluster logs "+w.name
 	if w.lacks != "" {
 		err.Msg += ": " + w.lacks

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/realtime"
 	"github.com/dialkv/dialkv/internal/sys/stall"
-	"github.com/dialkv/dialkv/store"
 )
 
 const (
@@ -149,7 +149,7 @@ func (c *Conn) Lapsed() bool {
 }
 
 func (c *Conn) lapsedAt(now time.Time) bool {
-	return c.lapsed || (!c.heardAt.IsZero() && store.Elapsed(c.heardAt, now) > lapse)
+	return c.lapsed || (!c.heardAt.IsZero() && realtime.Elapsed(c.heardAt, now) > lapse)
 }
 
 // Confirm ends a lapse. Call it when the peer has responded to a request that was sent after the lapse.

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -44,7 +45,7 @@ const (
 func (d Deps) pack() Entries {
 	all := []Entries{d.Mark.Entries().Join(d.Entries)}
 	for id, n := range d.Receipts {
-		all = append(all, Entries{[]dependency{{store.CatalogGroup, Component{MaxEpoch + id, noLosses - n}}}})
+		all = append(all, Entries{[]dependency{{contract.CatalogGroup, Component{MaxEpoch + id, noLosses - n}}}})
 	}
 	for id, n := range d.Losses {
 		all = append(all, Entries{[]dependency{{store.GroupID{Keyspace: id, Shard: lossesShard}, Component{N: n}}}})
@@ -56,9 +57,9 @@ func (d Deps) pack() Entries {
 func unpack(packed Entries) (d Deps) {
 	d.Entries = packed.where(func(c dependency) bool {
 		switch {
-		case c.group == store.CatalogGroup && c.ID < MaxEpoch:
+		case c.group == contract.CatalogGroup && c.ID < MaxEpoch:
 			d.Mark = Mark{c.ID, c.N}
-		case c.group == store.CatalogGroup:
+		case c.group == contract.CatalogGroup:
 			d.Receipts.set(c.ID-MaxEpoch, noLosses-c.N)
 		case c.group.Shard == lossesShard && c.ID == 0:
 			d.Losses.set(c.group.Keyspace, c.N)
@@ -105,7 +106,7 @@ func (t *Token) unpack() {
 // Only returns the part of the token that a read of one group needs: the entries of the group and of the catalog,
 // and what was given up, so that the answer does not bring it back. The result must not be changed.
 func (t *Token) Only(group store.GroupID) *Token {
-	other := func(m progress) bool { return m.group != group && m.group != store.CatalogGroup }
+	other := func(m progress) bool { return m.group != group && m.group != contract.CatalogGroup }
 	if !slices.ContainsFunc(t.seen, other) {
 		return t
 	}
@@ -134,7 +135,7 @@ func (m Mark) Entries() Entries {
 	if m.Empty() {
 		return Entries{}
 	}
-	return Entries{[]dependency{{store.CatalogGroup, Component{m.Epoch, m.Revision}}}}
+	return Entries{[]dependency{{contract.CatalogGroup, Component{m.Epoch, m.Revision}}}}
 }
 
 // DepsOf decodes the entry of one group.
@@ -149,7 +150,7 @@ func (d Deps) Of(group store.GroupID) store.Entry { return d.pack().Of(group) }
 // Without returns the part of d that a group notes. It needs no entry of its own, and the catalog needs no mark.
 func (d Deps) Without(group store.GroupID) Deps {
 	d.Entries = d.Entries.Beyond(d.Entries.Only(group))
-	if group == store.CatalogGroup {
+	if group == contract.CatalogGroup {
 		d.Mark, d.Receipts = Mark{}, nil
 	}
 	return d

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -20,7 +21,7 @@ func TestPartsHoldAnyNumberOfGroups(t *testing.T) {
 	if _, err := DecodeParts(b[:len(b)-1]); !errors.Is(err, store.Invalid) {
 		t.Errorf("a truncated list: %v", err)
 	}
-	longKey := store.CheckKey(string(make([]byte, store.MaxKey+1)))
+	longKey := contract.CheckKey(string(make([]byte, store.MaxKey+1)))
 	if err := JoinAll(all).CheckLimits(false); !errors.Is(err, store.TooManyDeps) || errors.Is(longKey, store.TooManyDeps) {
 		t.Errorf("TooManyDeps does not tell %v from other errors", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -76,7 +77,7 @@ func (t *Token) AddSignatures(b []byte) {
 // signatureGroup holds the signatures in an encoded token. The ID of each component is the position of the signed
 // one among all others, and its read number is the signature. The group does not exist, so that released
 // clients can read the token and pass it on.
-var signatureGroup = store.GroupID{Keyspace: store.CatalogKeyspace, Shard: math.MaxUint32}
+var signatureGroup = store.GroupID{Keyspace: contract.CatalogKeyspace, Shard: math.MaxUint32}
 
 // Signatures are left out of a token that would exceed signedBytes with them, and so be too long for a cookie.
 const (

@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/sys/atomicfile"
 	"github.com/dialkv/dialkv/store"
 )
@@ -86,7 +87,7 @@ type Issue struct {
 // or client needs. It replaces the files there, except for gossip keys: those of a running cluster may
 // be newer than the one of the CA.
 func Create(ca, dir string, c Issue) error {
-	if err := store.CheckName("node or client", c.Name); err != nil {
+	if err := contract.CheckName("node or client", c.Name); err != nil {
 		return err
 	}
 	issuer, err := readCA(ca)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
@@ -211,7 +212,7 @@ func (c *agingCluster) measureCosts() map[string]uint64 {
 		c.restartAndWrite("n2", false)
 		time.Sleep(25 * time.Second)
 	})
-	costs[catalogBytes] = c.stored(store.CatalogGroup)
+	costs[catalogBytes] = c.stored(contract.CatalogGroup)
 	c.at("n1", func(cl *client.Client) {
 		for _, k := range c.keyspaces {
 			group, _ := c.GroupOf(k.Name, "hot")

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/frontend/webui"
 	"github.com/dialkv/dialkv/internal/link"
@@ -215,7 +216,7 @@ func (c Config) withDefaults() Config {
 }
 
 func (c Config) validate() error {
-	if err := store.CheckName("node", c.Node); err != nil {
+	if err := contract.CheckName("node", c.Node); err != nil {
 		return err
 	}
 	switch {
@@ -235,8 +236,8 @@ func (c Config) validate() error {
 		return &store.Error{Code: store.Invalid, Msg: "--accept-plain is for a node with certificates; one without accepts nothing else", Try: "--certs DIR --accept-plain"}
 	case c.Network.IgnoreUsers && c.Network.Certs != "":
 		return &store.Error{Code: store.Invalid, Msg: "--ignore-users is for a node without certificates; one with --certs always enforces permissions", Try: "the same without --ignore-users"}
-	case c.Network.RedisKeyspace != "" && store.CheckName("keyspace", c.Network.RedisKeyspace) != nil:
-		return store.CheckName("keyspace", c.Network.RedisKeyspace)
+	case c.Network.RedisKeyspace != "" && contract.CheckName("keyspace", c.Network.RedisKeyspace) != nil:
+		return contract.CheckName("keyspace", c.Network.RedisKeyspace)
 	case c.Memory != 0 && c.Memory < MinMemory:
 		return &store.Error{
 			Code: store.Invalid, Msg: fmt.Sprintf("%d bytes of memory are too few for a node", c.Memory),
@@ -254,7 +255,7 @@ func (c Config) validate() error {
 
 // logFor returns the factory of a group's Raft log.
 func (c Config) logFor(group store.GroupID) cp.LogFactory {
-	catalogOnDisk := group == store.CatalogGroup && c.Storage.FS == nil && c.RaftLog == ""
+	catalogOnDisk := group == contract.CatalogGroup && c.Storage.FS == nil && c.RaftLog == ""
 	if c.RaftLog == RaftLogBolt || catalogOnDisk {
 		return cp.BoltLog
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/server/node"
@@ -42,7 +43,7 @@ func TestANodeTellsOverHTTPHowItIs(t *testing.T) {
 	status, body := ask(t, n.AdminAddr(), "/readyz?format=json")
 	var h gateway.Health
 	if err := json.Unmarshal(body, &h); err != nil || status != 200 || !h.Ready || h.Node != "n1" || len(h.Reasons) != 0 ||
-		len(h.Groups) != 1 || h.Groups[0].Keyspace != store.CatalogName || h.Groups[0].Leader != "n1" || !h.Groups[0].Ready {
+		len(h.Groups) != 1 || h.Groups[0].Keyspace != contract.CatalogName || h.Groups[0].Leader != "n1" || !h.Groups[0].Ready {
 		t.Errorf("readyz: %d %s, %v", status, body, err)
 	}
 	if err := stop(); err != nil {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/telemetry"
 	"github.com/dialkv/dialkv/internal/observe/window"
@@ -241,13 +242,13 @@ type scrape struct {
 type keyspaceSize struct{ bytes, quota uint64 }
 
 type cpGroup struct {
-	store.Status
+	contract.Status
 	cp.Figures
 	stalls cp.Stalls
 }
 
 type apGroup struct {
-	store.Status
+	contract.Status
 	ap.Figures
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
@@ -94,7 +95,7 @@ func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s 
 	if err != nil {
 		return Stock{}, err
 	}
-	for _, group := range append([]store.GroupID{store.CatalogGroup}, groups...) {
+	for _, group := range append([]store.GroupID{contract.CatalogGroup}, groups...) {
 		consensus, err := cp.Holds(e, group)
 		if err != nil {
 			return Stock{}, err
@@ -109,7 +110,7 @@ func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s 
 		h.Superseded = h.Superseded || s.oldCopy // an old copy does not run, so it is no part of a majority
 		s.Groups = append(s.Groups, h)
 	}
-	s.Placed, err = readPlaced(cp.Config{Node: id.Node, Group: store.CatalogGroup, Engine: e, Version: version})
+	s.Placed, err = readPlaced(cp.Config{Node: id.Node, Group: contract.CatalogGroup, Engine: e, Version: version})
 	return s, err
 }
 
@@ -191,7 +192,7 @@ func newestPlacement(stocks []Stock) []PlacedGroup {
 		return nil
 	}
 	return slices.MaxFunc(stocks, func(a, b Stock) int {
-		return cmp.Or(cmp.Compare(a.held(store.CatalogGroup).Revision, b.held(store.CatalogGroup).Revision), cmp.Compare(b.Node, a.Node))
+		return cmp.Or(cmp.Compare(a.held(contract.CatalogGroup).Revision, b.held(contract.CatalogGroup).Revision), cmp.Compare(b.Node, a.Node))
 	}).Placed
 }
 
@@ -270,7 +271,7 @@ func ApplyRecovery(dir string, fsys vfs.FS, clock func() time.Time, planned Stoc
 		cfg.Clock = clock
 		return step(cfg)
 	})
-	if err == nil && now.oldCopy && planned.held(store.CatalogGroup).Superseded { // otherwise the plan has relied on it
+	if err == nil && now.oldCopy && planned.held(contract.CatalogGroup).Superseded { // otherwise the plan has relied on it
 		err = acceptOldCopy(dir, fsys, clock())
 	}
 	return err

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -94,7 +95,7 @@ func TestNodeThatIsCutOffDoesNotServeANewerMark(t *testing.T) {
 		late := s.at(w.far)
 		late.mustWait(groups[0], store.Causal)
 		missing := late.missing()
-		if len(missing) != 1 || missing[0].GetKeyspaceId() != store.CatalogKeyspace || len(missing[0].GetNodes()) != 2 || missing[0].GetLost() {
+		if len(missing) != 1 || missing[0].GetKeyspaceId() != contract.CatalogKeyspace || len(missing[0].GetNodes()) != 2 || missing[0].GetLost() {
 			t.Errorf("missing at the node that is cut off: %v", missing)
 		}
 		if missing := s.missing(); len(missing) != 0 {
@@ -454,7 +455,7 @@ func TestMadeUpEntriesStayWithTheirHolder(t *testing.T) {
 			t.Errorf("%d of %d made-up entries are left, or the catalog has changed", forger.groups(), len(groups))
 		}
 		forger = w.sessionAt(w.near)
-		must(t, forger.seen.Read(store.CatalogGroup, token.EncodeEntry([]token.Component{{N: 1 << 40}})))
+		must(t, forger.seen.Read(contract.CatalogGroup, token.EncodeEntry([]token.Component{{N: 1 << 40}})))
 		refused(t, forger.tryPut(groups[0], "v"), store.SessionUnreachable, "of the catalog")
 		if deps := w.sessionAt(w.near).mustGet(groups[0], store.Causal, ""); !deps.Empty() {
 			t.Error("the group has noted a made-up mark")

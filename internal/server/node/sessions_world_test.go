@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -36,7 +37,7 @@ func newWorldOf(t *testing.T, nodes int) *world {
 	t.Cleanup(func() { must(t, c.Close()) })
 	w := &world{Memory: c, t: t}
 	w.topology = w.topologyAt("n1")
-	w.leader = w.topology.Leaders[store.CatalogGroup]
+	w.leader = w.topology.Leaders[contract.CatalogGroup]
 	others := slices.DeleteFunc(c.Nodes(), func(name string) bool { return name == w.leader })
 	w.near, w.far = others[0], others[1]
 	return w

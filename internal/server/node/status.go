@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
@@ -38,7 +39,7 @@ func (n *Node) status() *kvpb.StatusResponse {
 	resp.MemoryBytes, resp.MemoryDataBytes = uint64(n.cfg.Memory), n.replicas.SizeInMemory()
 	syncTime, slow := n.placement.Disk()
 	resp.SyncNs, resp.SlowDisk = int64(syncTime), slow
-	resp.Replicas = append(n.Replicas(), replicas.ToStatus(store.CatalogName, replicas.CP{Replica: n.replicas.System()}))
+	resp.Replicas = append(n.Replicas(), replicas.ToStatus(contract.CatalogName, replicas.CP{Replica: n.replicas.System()}))
 	slices.SortFunc(resp.Replicas, func(a, b *kvpb.ReplicaStatus) int { return replicas.CompareNames(a.Group, b.Group) })
 	for _, m := range n.members.List() {
 		resp.Members = append(resp.Members, &kvpb.Member{Name: m.Name, Addr: m.Addr, State: "alive"})

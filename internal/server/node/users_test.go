@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
@@ -215,7 +216,7 @@ func (r *secured) tryAs(t *testing.T, alice *client.Client, lease uint64) {
 	if _, err := orders.Write(ctx, enqueue, client.Create()); !errors.Is(err, store.Denied) {
 		t.Errorf("a put that asks for a key of a queue that is wider than the rights: %v", err)
 	}
-	if _, err := alice.Keyspace(store.CatalogName).Get(ctx, "user/alice"); !errors.Is(err, store.Denied) {
+	if _, err := alice.Keyspace(contract.CatalogName).Get(ctx, "user/alice"); !errors.Is(err, store.Denied) {
 		t.Errorf("the catalog can be read: %v", err)
 	}
 }
@@ -265,7 +266,7 @@ func (r *secured) administerAs(t *testing.T, root, alice kvpb.AdminClient) {
 		"cancel a removal": second(alice.CancelRemoval(ctx, &kvpb.CancelRemovalRequest{Node: "n1"})),
 		"list users":       second(alice.Access(ctx, &kvpb.AccessRequest{})),
 		"become admin":     second(alice.Grant(ctx, &kvpb.GrantRequest{Role: "alice", Range: &kvpb.KeyRange{Keyspace: "*", Rights: []string{"admin"}}})),
-		"dump a replica":   second(alice.Dump(ctx, &kvpb.DumpRequest{KeyspaceId: store.CatalogKeyspace})),
+		"dump a replica":   second(alice.Dump(ctx, &kvpb.DumpRequest{KeyspaceId: contract.CatalogKeyspace})),
 		"inspect a log":    second(alice.Inspect(ctx, inspect)),
 		"join":             second(alice.Join(ctx, &kvpb.JoinRequest{})),
 		"as a stranger":    second(r.admin("mallory").Status(ctx, &kvpb.StatusRequest{})),

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
@@ -135,7 +136,7 @@ func (n *Node) assemble(ctx context.Context, seedKeys *kvpb.GossipKeys) (p *part
 func (n *Node) assembleServices(p *parts, cluster string) {
 	self, log := n.cfg.Node, n.cfg.Logger
 	others := peers.Client{Node: self, Local: n.status, Admin: p.pool.Admin}
-	p.catalog = catalog.New(p.replicas.System(), majority{p.own, p.own.Keyspace(store.CatalogName)})
+	p.catalog = catalog.New(p.replicas.System(), majority{p.own, p.own.Keyspace(contract.CatalogName)})
 	p.catalog.Clock = n.cfg.Clock
 	p.topology = topology.New(topology.Config{
 		Node: self, Cluster: cluster, Epoch: n.member.Identity().Incarnation().Epoch,

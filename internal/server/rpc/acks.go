@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -53,10 +54,10 @@ func hashOfKey(group store.GroupID, key string) uint64 {
 func writtenKeys(c *store.Command, r *store.Result) iter.Seq2[string, bool] {
 	return func(yield func(string, bool) bool) {
 		visit := func(op store.Op, key string, ran, found bool) bool {
-			return !op.Has(store.OpChangesValue) || yield(key, ran && (found || op != store.Delete))
+			return !contract.Has(op, contract.OpChangesValue) || yield(key, ran && (found || op != store.Delete))
 		}
 		switch {
-		case c.Op.Has(store.OpChangesRange):
+		case contract.Has(c.Op, contract.OpChangesRange):
 			yield(anyKey, false)
 		case c.Txn == nil:
 			visit(c.Op, c.Key, true, r.Found)

@@ -11,6 +11,7 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 
 	"github.com/dialkv/dialkv/internal/admission"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
@@ -186,7 +187,7 @@ func TestHostGetsItsRateAndReadsComeFirst(t *testing.T) {
 func TestCatalogIsNeverShed(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		s := &kv{node: newFake(), limiter: limiter{Limits: Limits{Requests: 1}}}
-		for _, r := range []*kvpb.ReadRequest{{KeyspaceId: store.CatalogKeyspace}, {Keyspace: store.CatalogName}} {
+		for _, r := range []*kvpb.ReadRequest{{KeyspaceId: contract.CatalogKeyspace}, {Keyspace: contract.CatalogName}} {
 			if err := s.admit(at("n2"), new(place), r, 100, true); err != nil {
 				t.Error(err)
 			}

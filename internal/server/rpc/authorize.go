@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/feed/keyindex"
 	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/internal/security/auth"
@@ -129,7 +130,7 @@ func (s *kv) authorizeWatch(ctx context.Context, at *place, user string, r keyin
 
 // rightsOf returns the permissions that an operation needs. An unknown operation needs both.
 func rightsOf(op store.Op) auth.Rights {
-	switch read, write := op.Has(store.OpNeedsRead), op.Has(store.OpNeedsWrite); {
+	switch read, write := contract.Has(op, contract.OpNeedsRead), contract.Has(op, contract.OpNeedsWrite); {
 	case write && !read:
 		return auth.Write
 	case read && !write:
@@ -161,10 +162,10 @@ func (s *kv) authorizeKeys(ctx context.Context, at *place, user string, c *store
 	switch {
 	case c.Op == store.Transact:
 		return s.authorizeUses(ctx, at, user, usesOf(c.Txn))
-	case c.Op.Has(store.OpChangesRange):
+	case contract.Has(c.Op, contract.OpChangesRange):
 		of.Range = scan.RangeOf(store.Query{Prefix: c.Prefix})
 		return cmp.Or(s.cfg.authorize(ctx, user, need, of), s.authorizeUses(ctx, at, user, usesOf(c.Txn)))
-	case c.Op.Has(store.OpNeedsWrite) && !c.Op.Has(store.OpIsStep):
+	case contract.Has(c.Op, contract.OpNeedsWrite) && !contract.Has(c.Op, contract.OpIsStep):
 		of.AnyKey = true // sessions and leases have no keys of their own
 		return s.cfg.authorize(ctx, user, need, of)
 	}

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/dialkv/dialkv/internal/budget"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -411,7 +412,7 @@ func TestWatchesLeaveTheSlotsOfShortCalls(t *testing.T) {
 	onPooled(t, Limits{Calls: limit}, func(t *testing.T, p *pooled) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		p.watch = func(ctx context.Context, _ store.WatchQuery) (store.Changes, error) { return silentChanges{}, nil }
+		p.watch = func(ctx context.Context, _ store.WatchQuery) (contract.Changes, error) { return silentChanges{}, nil }
 		kv := p.connect(nil)
 		watch := func() error {
 			stream, err := kv.Watch(ctx, &kvpb.WatchRequest{Keyspace: "ks", Shard: 1, Key: keyOf(newFake(), 1)})
@@ -440,9 +441,9 @@ func TestWatchesLeaveTheSlotsOfShortCalls(t *testing.T) {
 // silentChanges is a watch without changes.
 type silentChanges struct{}
 
-func (silentChanges) Next(ctx context.Context) (store.Change, error) {
+func (silentChanges) Next(ctx context.Context) (contract.Change, error) {
 	<-ctx.Done()
-	return store.Change{}, ctx.Err()
+	return contract.Change{}, ctx.Err()
 }
 
 func (silentChanges) Close() {}

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/feed/keyindex"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -74,7 +75,7 @@ func (f *feedServer) serve(ctx context.Context, watches []*kvpb.FeedWatch) error
 	defer f.feed.Close()
 	for _, w := range watches {
 		q := store.WatchQuery{Key: w.GetKey(), Prefix: w.GetPrefix(), All: w.GetKey() == "" && w.GetPrefix() == ""}
-		if err := q.Check(); err != nil {
+		if err := contract.CheckWatch(q); err != nil {
 			return err
 		}
 		f.feed.Add(w.GetId(), keyindex.RangeOf(q))
@@ -141,7 +142,7 @@ func (f *feedServer) run(ctx context.Context, requests <-chan feedRequest) (err 
 		case r := <-requests:
 			err = f.apply(ctx, r)
 		case <-ctx.Done():
-			err = store.Expired(ctx, "a change")
+			err = contract.Expired(ctx, "a change")
 		}
 	}
 	return err
@@ -260,11 +261,11 @@ func (f *feedServer) sendProgress(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return f.send(ctx, []store.Change{notice})
+	return f.send(ctx, []contract.Change{notice})
 }
 
 // send sends a batch of changes in one message.
-func (f *feedServer) send(ctx context.Context, changes []store.Change) error {
+func (f *feedServer) send(ctx context.Context, changes []contract.Change) error {
 	if err := f.authorize(ctx); err != nil {
 		return err
 	}
@@ -278,7 +279,7 @@ func (f *feedServer) send(ctx context.Context, changes []store.Change) error {
 	return f.stream.Send(response)
 }
 
-func (f *feedServer) change(c store.Change) *kvpb.WatchResponse {
+func (f *feedServer) change(c contract.Change) *kvpb.WatchResponse {
 	c.Deps, _ = f.kv.shorten(&f.at, c.Deps, false)
 	response := protocol.ToChange(c)
 	response.LagNs = f.at.reportedLag()

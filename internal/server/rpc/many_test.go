@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -22,7 +23,7 @@ type acting struct {
 	*fake
 	read  func(ctx context.Context, q store.Query) (store.Page, error)
 	write func(ctx context.Context, c store.Command) (store.Result, error)
-	watch func(ctx context.Context, q store.WatchQuery) (store.Changes, error)
+	watch func(ctx context.Context, q store.WatchQuery) (contract.Changes, error)
 }
 
 func newActing() *acting { return &acting{fake: newFake()} }
@@ -42,7 +43,7 @@ func (a actor) Write(ctx context.Context, c store.Command) (store.Result, error)
 	return a.acting.write(ctx, c)
 }
 
-func (a actor) Watch(ctx context.Context, q store.WatchQuery) (store.Changes, error) {
+func (a actor) Watch(ctx context.Context, q store.WatchQuery) (contract.Changes, error) {
 	return a.acting.watch(ctx, q)
 }
 
@@ -101,7 +102,7 @@ func code(r *kvpb.ManyResponse) store.Code {
 // forever waits for the end of the call.
 func forever(ctx context.Context, _ store.Query) (store.Page, error) {
 	<-ctx.Done()
-	return store.Page{}, store.Expired(ctx, "a majority")
+	return store.Page{}, contract.Expired(ctx, "a majority")
 }
 
 func TestManyAnswersAsTheyAreDone(t *testing.T) {
@@ -150,15 +151,15 @@ func (s stream) gets(level store.Level, from uint64) {
 func TestOnlyReadsOfOneMessageShareABatch(t *testing.T) {
 	a := newActing()
 	onKV(t, a, func(t *testing.T, kv kvpb.KVClient) {
-		batches := make(chan *store.ReadBatch, 20)
-		a.read = func(_ context.Context, q store.Query) (store.Page, error) {
-			batches <- q.Batch
+		batches := make(chan *contract.ReadBatch, 20)
+		a.read = func(ctx context.Context, _ store.Query) (store.Page, error) {
+			batches <- contract.ReadBatchOf(ctx)
 			return store.Page{}, nil
 		}
 		s := many(t, kv)
 		s.gets(store.Strong, 0)
 		s.gets(store.Strong, 100)
-		reads := make(map[*store.ReadBatch]int)
+		reads := make(map[*contract.ReadBatch]int)
 		for range 20 {
 			reads[<-batches]++
 		}

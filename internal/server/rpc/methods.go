@@ -10,6 +10,7 @@ import (
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
 	reflectionalphapb "google.golang.org/grpc/reflection/grpc_reflection_v1alpha"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
@@ -136,7 +137,7 @@ func (c *Config) authorizeCall(ctx context.Context, method string, request any) 
 			return err
 		}
 	}
-	if named, ok := request.(interface{ GetKeyspaceId() uint64 }); ok && named.GetKeyspaceId() == store.CatalogKeyspace {
+	if named, ok := request.(interface{ GetKeyspaceId() uint64 }); ok && named.GetKeyspaceId() == contract.CatalogKeyspace {
 		r.rights |= auth.Admin // it has the users and the keys of the nodes
 	}
 	return c.countRejected(who, c.authorize(ctx, "", r.rights, c.targetOf(request)))
@@ -178,7 +179,7 @@ func (c *Config) targetOf(request any) auth.Target {
 		k, ok = t.Keyspace(name)
 	}
 	switch {
-	case k.ID == store.CatalogKeyspace:
+	case k.ID == contract.CatalogKeyspace:
 		return auth.Target{}
 	case !ok:
 		return auth.Target{Keyspace: math.MaxUint64, Name: name} // a right to everything suffices

@@ -3,6 +3,7 @@ package rpc
 import (
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -21,6 +22,6 @@ func (s *kv) checkQuota(at *place, c *store.Command) error {
 
 // mayAddData reports whether a command adds data, or has such a step in either branch.
 func mayAddData(c *store.Command) bool {
-	adds := func(s store.Step) bool { return s.Op.Has(store.OpAddsData) }
-	return c.Op.Has(store.OpAddsData) || (c.Txn != nil && (slices.ContainsFunc(c.Txn.Then, adds) || slices.ContainsFunc(c.Txn.Else, adds)))
+	adds := func(s store.Step) bool { return contract.Has(s.Op, contract.OpAddsData) }
+	return contract.Has(c.Op, contract.OpAddsData) || (c.Txn != nil && (slices.ContainsFunc(c.Txn.Then, adds) || slices.ContainsFunc(c.Txn.Else, adds)))
 }

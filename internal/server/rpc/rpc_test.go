@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -84,12 +85,12 @@ func (f *fake) Keyspace(_ context.Context, id uint64, name string) (*shard.Keysp
 
 type replica struct{ *fake }
 
-func (r replica) Watch(context.Context, store.WatchQuery) (store.Changes, error) {
+func (r replica) Watch(context.Context, store.WatchQuery) (contract.Changes, error) {
 	return nil, store.Unsupported
 }
 
 func (r replica) Read(ctx context.Context, q store.Query) (store.Page, error) {
-	if err := q.Check(); err != nil { // as every replica does
+	if err := contract.CheckQuery(q); err != nil { // as every replica does
 		return store.Page{}, err
 	}
 	r.query = q
@@ -97,7 +98,7 @@ func (r replica) Read(ctx context.Context, q store.Query) (store.Page, error) {
 }
 
 func (r replica) Write(ctx context.Context, c store.Command) (store.Result, error) {
-	if err := c.Check(); err != nil {
+	if err := contract.CheckCommand(c); err != nil {
 		return store.Result{}, err
 	}
 	r.command = c
@@ -109,10 +110,10 @@ func (r replica) end(ctx context.Context) error {
 		return r.err
 	}
 	<-ctx.Done()
-	return store.Expired(ctx, "a majority")
+	return contract.Expired(ctx, "a majority")
 }
 
-func (r replica) Status() store.Status          { return store.Status{} }
+func (r replica) Status() contract.Status       { return contract.Status{} }
 func (r replica) Run(ctx context.Context) error { return nil }
 
 // admins answer one call with what they are.

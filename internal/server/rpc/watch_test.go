@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -18,16 +19,16 @@ import (
 
 // changes is a watch that returns what it is given.
 type changes struct {
-	next   chan store.Change
+	next   chan contract.Change
 	err    error // once next is closed
 	closed chan struct{}
 }
 
 func newChanges() *changes {
-	return &changes{next: make(chan store.Change, 10), closed: make(chan struct{})}
+	return &changes{next: make(chan contract.Change, 10), closed: make(chan struct{})}
 }
 
-func (c *changes) Next(ctx context.Context) (store.Change, error) {
+func (c *changes) Next(ctx context.Context) (contract.Change, error) {
 	select {
 	case change, ok := <-c.next:
 		if !ok {
@@ -38,7 +39,7 @@ func (c *changes) Next(ctx context.Context) (store.Change, error) {
 		}
 		return change, nil
 	case <-ctx.Done():
-		return store.Change{}, store.Expired(ctx, "a change")
+		return contract.Change{}, contract.Expired(ctx, "a change")
 	}
 }
 
@@ -47,7 +48,7 @@ func (c *changes) Close() { close(c.closed) }
 // watches makes every watch of the node be c, and returns what was asked for last.
 func (a *acting) watches(c *changes) *store.WatchQuery {
 	asked := new(store.WatchQuery)
-	a.watch = func(_ context.Context, q store.WatchQuery) (store.Changes, error) {
+	a.watch = func(_ context.Context, q store.WatchQuery) (contract.Changes, error) {
 		*asked = q
 		return c, nil
 	}
@@ -71,8 +72,8 @@ func TestWatchStreamsChangesAndEndsWithTheirError(t *testing.T) {
 		if asked.Prefix != "p" || asked.From != 9 || string(asked.After) != string(entry(3)) {
 			t.Errorf("the replica was asked %+v", asked)
 		}
-		c.next <- store.Change{Revision: 10, Events: []store.Event{{Key: "p1", Value: []byte("v"), Version: 1}}, Entry: entry(10)}
-		c.next <- store.Change{Revision: 11}
+		c.next <- contract.Change{Revision: 10, Events: []store.Event{{Key: "p1", Value: []byte("v"), Version: 1}}, Entry: entry(10)}
+		c.next <- contract.Change{Revision: 11}
 		close(c.next)
 		change, err := w.Recv()
 		if err != nil || change.Revision != 10 || len(change.Events) != 1 || change.Events[0].Key != "p1" || string(change.Entry) != string(entry(10)) {
@@ -174,7 +175,7 @@ func TestPanicEndsOneWatch(t *testing.T) {
 	a := newActing()
 	onKV(t, a, func(t *testing.T, kv kvpb.KVClient) {
 		c, sound := newChanges(), newChanges()
-		a.watch = func(_ context.Context, q store.WatchQuery) (store.Changes, error) {
+		a.watch = func(_ context.Context, q store.WatchQuery) (contract.Changes, error) {
 			if q.All {
 				return c, nil
 			}
@@ -191,12 +192,12 @@ func TestPanicEndsOneWatch(t *testing.T) {
 			return w
 		}
 		w, other := open(&kvpb.WatchRequest{Keyspace: "ks", All: true}), open(&kvpb.WatchRequest{Keyspace: "ks", Prefix: "p"})
-		c.next <- store.Change{Revision: 666}
+		c.next <- contract.Change{Revision: 666}
 		if r, err := w.Recv(); !errors.Is(protocol.FromStatus(err), store.Unknown) {
 			t.Errorf("%v, %v", r, err)
 		}
 		<-c.closed
-		sound.next <- store.Change{Revision: 1}
+		sound.next <- contract.Change{Revision: 1}
 		if r, err := other.Recv(); err != nil || r.Revision != 1 {
 			t.Errorf("the other one: %v, %v", r, err)
 		}
@@ -208,9 +209,9 @@ func TestSlowWatcherIsNotReadAheadOf(t *testing.T) {
 	a := newActing()
 	onKV(t, a, func(t *testing.T, kv kvpb.KVClient) {
 		c := newChanges()
-		c.next = make(chan store.Change, 100)
+		c.next = make(chan contract.Change, 100)
 		for i := range 40 {
-			c.next <- store.Change{Revision: uint64(i), Events: []store.Event{{Key: "k", Value: make([]byte, store.MaxValue)}}}
+			c.next <- contract.Change{Revision: uint64(i), Events: []store.Event{{Key: "k", Value: make([]byte, store.MaxValue)}}}
 		}
 		a.watches(c)
 		w, err := kv.Watch(t.Context(), &kvpb.WatchRequest{Keyspace: "ks", All: true})

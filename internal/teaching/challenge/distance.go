@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -13,7 +14,6 @@ import (
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/membership"
-	"github.com/dialkv/dialkv/store"
 )
 
 // A challenge may put its nodes far apart, and its goal may count the round trips of operations. The count
@@ -118,7 +118,7 @@ func (w *world) placeLeader(ctx context.Context) error {
 			_, _ = clusterstate.Call(ctx, w.cluster, leader, stepTimeout, kvpb.AdminClient.TransferLeader, request)
 		}
 		if sleep.For(ctx, pollInterval) != nil {
-			return store.Expired(ctx, want+" to become the leader")
+			return contract.Expired(ctx, want+" to become the leader")
 		}
 	}
 	return w.settle(ctx)

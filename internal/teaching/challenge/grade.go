@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/internal/contract"
 )
 
 // Status is the grade of one attempt.
@@ -121,7 +121,7 @@ func Grade(ctx context.Context, dir string, opts GradeOptions) (*Report, error) 
 	}
 	_ = all.Wait() // no function returns an error
 	if ctx.Err() != nil {
-		return nil, store.Expired(ctx, "the replays")
+		return nil, contract.Expired(ctx, "the replays")
 	}
 	report.addTotals()
 	return report, nil

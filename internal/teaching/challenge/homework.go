@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -57,7 +58,7 @@ func ParseHomework(file string, r io.Reader) (Homework, error) {
 	if err != nil {
 		return Homework{}, err
 	}
-	v.report(store.CheckName("homework", f.Name), "name")
+	v.report(contract.CheckName("homework", f.Name), "name")
 	v.report(between("challenges", len(f.Challenges), 1, maxAttempts, "challenges"), "challenges")
 	if f.Version < 1 || f.Version > LatestVersion {
 		v.report(invalid("version is %d; this dialkv knows the versions 1 to %d", f.Version, LatestVersion), "version")

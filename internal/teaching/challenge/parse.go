@@ -13,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/text/synonym"
 	"github.com/dialkv/dialkv/internal/yamlfile"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -209,7 +210,7 @@ func (v *validator) challenge(c *Challenge) {
 }
 
 func (v *validator) texts(c *Challenge) {
-	v.report(store.CheckName("challenge", c.Name), "name")
+	v.report(contract.CheckName("challenge", c.Name), "name")
 	v.report(checkText("title", c.Title, 1, maxText), "title")
 	v.report(checkText("task", c.Task, 1, maxText), "task")
 	v.report(checkText("hint", c.Hint, 1, maxText), "hint")
@@ -219,7 +220,7 @@ func (v *validator) texts(c *Challenge) {
 
 func (v *validator) keyspace(c *Challenge) {
 	k := &c.Keyspace
-	v.report(cmp.Or(store.CheckName("keyspace", k.Name), oneOf("mode", k.Mode, []string{"cp", "ap"})), "keyspace")
+	v.report(cmp.Or(contract.CheckName("keyspace", k.Name), oneOf("mode", k.Mode, []string{"cp", "ap"})), "keyspace")
 	if c.cp() {
 		v.report(optional("conflict", k.Conflict, nil), "keyspace")
 	} else {
@@ -233,7 +234,7 @@ func (v *validator) keyspace(c *Challenge) {
 			v.report(invalid("the key %.40q must begin with %s/", key.Name, k.Name), "keys", i)
 			continue
 		}
-		v.report(cmp.Or(store.CheckName("key", name), checkValues(key.Values)), "keys", i)
+		v.report(cmp.Or(contract.CheckName("key", name), checkValues(key.Values)), "keys", i)
 	}
 }
 

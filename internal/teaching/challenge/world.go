@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
@@ -260,7 +261,7 @@ func (w *world) settle(ctx context.Context) error {
 			return nil
 		}
 		if sleep.For(ctx, pollInterval) != nil {
-			return store.Expired(ctx, fmt.Sprintf("%s to agree with the nodes that it can reach", nodes[i]))
+			return contract.Expired(ctx, fmt.Sprintf("%s to agree with the nodes that it can reach", nodes[i]))
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -54,7 +55,7 @@ func TestHintsOfPackageStoreAreKnown(t *testing.T) {
 	_, mode := store.ParseMode("x")
 	_, policy := store.ParsePolicy("x")
 	_, durability := store.ParseDurability("x")
-	for _, err := range []error{mode, policy, durability, store.CheckKey("")} {
+	for _, err := range []error{mode, policy, durability, contract.CheckKey("")} {
 		if h, _ := find(store.AsError(err).Try); h == nil {
 			t.Errorf("%q is not a Hint", store.AsError(err).Try)
 		}

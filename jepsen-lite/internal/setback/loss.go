@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -43,7 +44,7 @@ type closedActor struct{ id, end, closure uint64 }
 // those that it has read, and the checkers then require fewer writes.
 func (r *Recorder) closedActors(ctx context.Context, node string) map[store.GroupID][]closedActor {
 	actors, numbers := map[store.GroupID][]closedActor{}, map[store.GroupID][]uint64{}
-	for request := (&kvpb.DumpRequest{KeyspaceId: store.CatalogKeyspace}); ; {
+	for request := (&kvpb.DumpRequest{KeyspaceId: contract.CatalogKeyspace}); ; {
 		page, _ := clusterstate.Call(ctx, r.cluster, node, answerLimit, kvpb.AdminClient.Dump, request)
 		for _, item := range page.GetItems() {
 			var group store.GroupID

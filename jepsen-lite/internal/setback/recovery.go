@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -71,7 +72,7 @@ func revisionsByNode(disks Inspector, nodes []string) (all nodeRevisions, err er
 func forced(keyspace uint64, before, after nodeRevisions) (groups []history.RestoredGroup) {
 	for node, revisions := range after {
 		for id, next := range revisions {
-			if kept := before[node][id]; id.Keyspace == keyspace && id != store.CatalogGroup && next > kept {
+			if kept := before[node][id]; id.Keyspace == keyspace && id != contract.CatalogGroup && next > kept {
 				groups = append(groups, history.RestoredGroup{Shard: id.Shard, Kept: kept, Next: next})
 			}
 		}

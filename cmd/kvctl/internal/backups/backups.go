@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -71,7 +72,7 @@ needs read and admin permissions on '*'.`,
 // checkKeyspaces returns Invalid if --keyspace is malformed.
 func checkKeyspaces(names []string) error {
 	for _, name := range names {
-		if err := store.CheckName("keyspace", name); err != nil {
+		if err := contract.CheckName("keyspace", name); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -69,7 +70,7 @@ func checkAs(cfg client.RestoreConfig, users bool) error {
 	case users:
 		return cli.Invalid("--as restores no users", "the same without --users")
 	}
-	return store.CheckName("keyspace", cfg.As)
+	return contract.CheckName("keyspace", cfg.As)
 }
 
 // suggestAs adds --as to the hint of an error that says that a keyspace exists.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/text/synonym"
 	"github.com/dialkv/dialkv/store"
 )
@@ -70,7 +71,7 @@ func RangeArgs(least, most int) cobra.PositionalArgs {
 // SplitKeyspace splits KEYSPACE or KEYSPACE/REST at the first slash, and checks the name of the keyspace.
 func SplitKeyspace(arg string) (keyspace, rest string, err error) {
 	keyspace, rest, _ = strings.Cut(arg, "/")
-	return keyspace, rest, store.CheckName("keyspace", keyspace)
+	return keyspace, rest, contract.CheckName("keyspace", keyspace)
 }
 
 // LevelOptions returns the option for the value of --level, or none if it is empty.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
@@ -152,7 +153,7 @@ func Advice(err error) string {
 		if e.Try != "" {
 			return hint.Translate(e.Try, hint.Kvctl)
 		}
-		if e.Code == store.Unknown && (e.Keyspace == "" || e.Keyspace == store.CatalogName) {
+		if e.Code == store.Unknown && (e.Keyspace == "" || e.Keyspace == contract.CatalogName) {
 			return "kvctl cluster status, and a check whether the change was made before you repeat it"
 		}
 		if known := defaultHints[e.Code]; known != "" {

@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/rowfile"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/transfer"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -39,7 +40,7 @@ func (t *transferring) addFlags(cmd *cobra.Command, stale string) {
 
 // withKeyspace checks the common arguments, opens a client and calls do.
 func (t *transferring) withKeyspace(ctx context.Context, name string, do func(context.Context, *transfer.Keyspace) error) error {
-	if err := errors.Join(store.CheckName("keyspace", name), t.checkTimeout(false)); err != nil {
+	if err := errors.Join(contract.CheckName("keyspace", name), t.checkTimeout(false)); err != nil {
 		return err
 	}
 	if !t.flagGiven("timeout") {

@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/supervisor"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
@@ -92,7 +93,7 @@ func (h *holder) words(cmd *cobra.Command, args []string, n int) ([]string, erro
 		return nil, err
 	}
 	h.keyspace, h.name = args[0], args[1]
-	if err := cmp.Or(store.CheckName("keyspace", h.keyspace), store.CheckTTL(h.ttl)); err != nil {
+	if err := cmp.Or(contract.CheckName("keyspace", h.keyspace), contract.CheckTTL(h.ttl)); err != nil {
 		return nil, err
 	}
 	return args, cmp.Or(checkCommand(h.command), h.checkTimeout(true))

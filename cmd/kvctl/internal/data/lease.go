@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -61,7 +62,7 @@ group is rejected.`,
   kvctl put config/node/n1 10.0.0.1 --lease "$(kvctl lease grant config 30s)"
   kvctl lease grant carts 30s --key '{u42}'`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if l.ttl, err = parseTTL(args[1], store.CheckTTL); err != nil {
+			if l.ttl, err = parseTTL(args[1], contract.CheckTTL); err != nil {
 				return err
 			}
 			return l.do(cmd.Context(), args[0], func(ctx context.Context, k *client.Keyspace, opts []client.Option) (*client.Lease, error) {
@@ -117,7 +118,7 @@ func (l *leases) do(
 	ctx context.Context, keyspace string, call func(context.Context, *client.Keyspace, []client.Option) (*client.Lease, error), table func(*client.Lease),
 ) error {
 	l.keyspace = keyspace
-	if err := cmp.Or(store.CheckName("keyspace", keyspace), l.checkTimeout(false)); err != nil {
+	if err := cmp.Or(contract.CheckName("keyspace", keyspace), l.checkTimeout(false)); err != nil {
 		return err
 	}
 	return l.enter(ctx, keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {
@@ -162,7 +163,7 @@ func (cs *Commands) leaseListCommand() *cobra.Command {
 }
 
 func (l *leases) list(ctx context.Context, keyspace string) error {
-	if err := cmp.Or(store.CheckName("keyspace", keyspace), l.checkTimeout(false)); err != nil {
+	if err := cmp.Or(contract.CheckName("keyspace", keyspace), l.checkTimeout(false)); err != nil {
 		return err
 	}
 	return l.enter(ctx, keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {

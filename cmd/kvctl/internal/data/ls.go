@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/browse"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -75,7 +76,7 @@ line that ends with "/". The keys below a folder are not read.`
 
 func (l *listing) runFolders(ctx context.Context, keyspace string) error {
 	level, err := cli.LevelOptions(l.level)
-	if err = cmp.Or(store.CheckName("keyspace", keyspace), err, l.check()); err != nil {
+	if err = cmp.Or(contract.CheckName("keyspace", keyspace), err, l.check()); err != nil {
 		return err
 	}
 	return l.enter(ctx, keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/store"
 )
@@ -78,7 +79,7 @@ func (o *operation) place(arg string) error {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%.60q is not KEYSPACE/KEY", arg), Try: o.withKeyspace(arg)}
 	}
 	o.keyspace, o.key = keyspace, key
-	return cmp.Or(store.CheckName("keyspace", keyspace), store.CheckKey(key))
+	return cmp.Or(contract.CheckName("keyspace", keyspace), contract.CheckKey(key))
 }
 
 // withKeyspace returns the hint for an argument that lacks the keyspace or the key. It asks the cluster for its

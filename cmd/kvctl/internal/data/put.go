@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -72,7 +73,7 @@ func (o *operation) value(ctx context.Context, args []string) ([]byte, error) {
 	if err != nil {
 		return nil, cli.OrInterrupted(ctx, &store.Error{Code: store.Invalid, Msg: "the value cannot be read", Cause: err, Try: "another --file"})
 	}
-	if e := store.AsError(store.CheckValue(value)); e != nil {
+	if e := store.AsError(contract.CheckValue(value)); e != nil {
 		// The rest was not read, so the size is unknown.
 		e.Msg = fmt.Sprintf("%s is larger than the limit of 1 MiB for a value", cli.InputName(o.valueFile))
 		return nil, e

@@ -15,6 +15,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -77,7 +78,7 @@ device is written to as it is.`,
 			if err := file.Select(args[1]); err != nil {
 				return err
 			}
-			if err := store.CheckName("keyspace", args[0]); err != nil {
+			if err := contract.CheckName("keyspace", args[0]); err != nil {
 				return err
 			}
 			return cs.target.WithClient(ctx, "", func(c *client.Client) error { return cs.save(ctx, c.Keyspace(args[0]), file) })
@@ -236,7 +237,7 @@ and writes in progress with SessionExpired.`,
 			r.path = args[0]
 			if len(args) == 2 {
 				r.keyspace = args[1]
-				if err := store.CheckName("keyspace", r.keyspace); err != nil {
+				if err := contract.CheckName("keyspace", r.keyspace); err != nil {
 					return err
 				}
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/store"
 )
@@ -82,7 +83,7 @@ func (cs *Commands) ttlSetCommand() *cobra.Command {
 		Example: `  kvctl ttl set sessions/u42 30m
   kvctl ttl set sessions/u42 30m --if-revision 17`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ttl, err := parseTTL(args[1], store.CheckKeyTTL)
+			ttl, err := parseTTL(args[1], contract.CheckKeyTTL)
 			if err != nil {
 				return err
 			}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/textfile"
@@ -78,7 +79,7 @@ branch ran.`,
 }
 
 func (t *txn) run(ctx context.Context, keyspace string) error {
-	if err := cmp.Or(store.CheckName("keyspace", keyspace), t.checkTimeout(false)); err != nil {
+	if err := cmp.Or(contract.CheckName("keyspace", keyspace), t.checkTimeout(false)); err != nil {
 		return err
 	}
 	statements, err := t.read(ctx)
@@ -130,7 +131,7 @@ func (t *txn) read(ctx context.Context) (out store.Txn, err error) {
 		}
 	}
 	if err == nil {
-		err = store.Command{Op: store.Transact, Txn: &out}.Check()
+		err = contract.CheckCommand(store.Command{Op: store.Transact, Txn: &out})
 	}
 	return out, err
 }

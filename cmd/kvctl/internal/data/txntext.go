@@ -7,6 +7,7 @@ import (
 	"unicode"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/store"
 )
@@ -66,7 +67,7 @@ func addStatement(out *store.Txn, where, keyword, text string) (err error) {
 	default:
 		return within(where, cli.NoteQuotes(keyword, cli.Invalid("a statement begins with if, then or else, and not with %.40q", "if value(a) = 1, then put a 2, else get a", keyword)))
 	}
-	return within(where, store.Command{Op: store.Transact, Txn: &alone}.Check())
+	return within(where, contract.CheckCommand(store.Command{Op: store.Transact, Txn: &alone}))
 }
 
 // within adds the place of the statement to an error.
@@ -195,7 +196,7 @@ func (s *statement) option(x *store.Step) error {
 func (s *statement) ttl(x *store.Step) error {
 	word, err := s.word("")
 	if err == nil {
-		x.TTL, err = parseTTL(word, store.CheckKeyTTL)
+		x.TTL, err = parseTTL(word, contract.CheckKeyTTL)
 	}
 	return err
 }

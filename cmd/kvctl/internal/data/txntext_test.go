@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/text/textfile/textfiletest"
 	"github.com/dialkv/dialkv/store"
 )
@@ -115,7 +116,7 @@ func FuzzParseTxn(f *testing.F) {
 			t.Errorf("%v", err)
 		}
 		for _, s := range out.Then {
-			if err := store.CheckKey(s.Key); err != nil {
+			if err := contract.CheckKey(s.Key); err != nil {
 				t.Errorf("a step's key is let through: %v", err)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -212,7 +213,7 @@ func (w *watching) check() error {
 	if w.most < 0 {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--count %d must not be below 0", w.most), Try: "--count 10"}
 	}
-	return withHint(w.q.Check(), func(e *store.Error) {
+	return withHint(contract.CheckWatch(w.q), func(e *store.Error) {
 		e.Try = "kvctl watch KEYSPACE/KEY, or KEYSPACE with --prefix P or with --all"
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor/doctortest"
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -62,9 +63,9 @@ func TestRecoveryIsAdvisedIfTheCatalogLacksItsMajority(t *testing.T) {
 			e := doctortest.Healthy(t)
 			e.Nodes[0].State, e.Nodes[2].State, e.Nodes[2].Status = state, clusterstate.Down, nil
 			e.Nodes[0].Status.Replicas = []*kvpb.ReplicaStatus{
-				{Keyspace: store.CatalogName, Members: strings.Fields(c.members), NonVoters: strings.Fields(c.nonVoters)},
+				{Keyspace: contract.CatalogName, Members: strings.Fields(c.members), NonVoters: strings.Fields(c.nonVoters)},
 			}
-			e.Nodes[1].Status.Replicas = []*kvpb.ReplicaStatus{{Keyspace: store.CatalogName, Leader: c.leader}}
+			e.Nodes[1].Status.Replicas = []*kvpb.ReplicaStatus{{Keyspace: contract.CatalogName, Leader: c.leader}}
 			f := doctor.Diagnose(e).Findings[1] // after that of n3
 			if got := len(f.Advice) == 2 && reflect.DeepEqual(f.Advice[1], advice.RecoverCluster().IfGone()); got != c.want {
 				t.Errorf("%s, %s: %+v", name, state, f)

@@ -9,11 +9,11 @@ import (
 
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/hint"
-	"github.com/dialkv/dialkv/store"
 )
 
 // The severities of a finding.
@@ -81,8 +81,8 @@ func (f Finding) with(remedy advice.Advice) Finding {
 // about returns f as a finding of a group, whose name it puts before What.
 func (f Finding) about(g clusterstate.GroupName) Finding {
 	f.Keyspace, f.Group, f.group = g.Keyspace, g.ID, g
-	if g.ID == store.CatalogGroup.String() {
-		f.Keyspace = store.CatalogName
+	if g.ID == contract.CatalogGroup.String() {
+		f.Keyspace = contract.CatalogName
 	}
 	f.What, f.general = g.String()+": "+f.What, ": "+cmp.Or(f.general, f.What)
 	return f

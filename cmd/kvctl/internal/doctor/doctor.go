@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/store"
 )
 
 // Examination is the observed state of a cluster. The caller sets how its nodes run, because that
@@ -102,7 +102,7 @@ func (e Examination) lacksCatalogMajority(n clusterstate.Node) bool {
 
 // leaderOf returns a node that says that it leads the group with the ID, or "".
 func (e Examination) leaderOf(id string) string {
-	if id != store.CatalogGroup.String() {
+	if id != contract.CatalogGroup.String() {
 		return e.group(id).Leader
 	}
 	leaders := e.nodesWhere(func(n clusterstate.Node) bool { return catalogReplica(n).GetRole() == "leader" })
@@ -112,7 +112,7 @@ func (e Examination) leaderOf(id string) string {
 // catalogReplica returns the status of a node's replica of the catalog, or nil.
 func catalogReplica(n clusterstate.Node) *kvpb.ReplicaStatus {
 	for _, r := range n.Status.GetReplicas() {
-		if r.GetKeyspace() == store.CatalogName {
+		if r.GetKeyspace() == contract.CatalogName {
 			return r
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -87,7 +88,7 @@ type bench struct {
 
 // Validate returns store.Invalid if c cannot be measured.
 func (c Config) Validate() error {
-	if err := store.CheckName("keyspace", c.Keyspace); err != nil {
+	if err := contract.CheckName("keyspace", c.Keyspace); err != nil {
 		return err
 	}
 	if _, err := c.load(); err != nil {

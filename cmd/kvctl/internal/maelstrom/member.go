@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -90,7 +91,7 @@ func checkInit(already *member, self string, nodes []string) error {
 		return errors.New("node_ids has a name twice")
 	}
 	for _, name := range nodes {
-		if err := store.CheckName("node", name); err != nil {
+		if err := contract.CheckName("node", name); err != nil {
 			return err
 		}
 	}
@@ -152,7 +153,7 @@ func (n *member) join(ctx context.Context, running *node.Node, s *server) (err e
 	select {
 	case <-running.Ready():
 	case <-ctx.Done():
-		return store.Expired(ctx, "the other nodes")
+		return contract.Expired(ctx, "the other nodes")
 	}
 	n.client, err = client.Open(ctx, client.Config{
 		Seeds: []string{n.name}, At: n.name, Timeout: s.cfg.Timeout,

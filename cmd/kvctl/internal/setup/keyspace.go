@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -169,7 +170,7 @@ func (cs *Commands) warnOfMissingReplicas(ctx context.Context, c localcluster.Cl
 // checkCreate validates the name, the mode and the counts, and sets the counts in r. The catalog
 // validates the rest of the request.
 func checkCreate(cmd *cobra.Command, r *kvpb.CreateKeyspaceRequest, replicas, groups int) error {
-	if err := store.CheckName("keyspace", r.Name); err != nil {
+	if err := contract.CheckName("keyspace", r.Name); err != nil {
 		return err
 	}
 	if _, err := store.ParseMode(r.Mode); err != nil {
@@ -249,7 +250,7 @@ func (cs *Commands) KeyspaceList() *cobra.Command {
 			}
 			list, state := []keyspaceJSON{}, target.ReportedState(ctx, c)
 			for _, k := range t.Keyspaces {
-				if k.ID != store.CatalogKeyspace {
+				if k.ID != contract.CatalogKeyspace {
 					list = append(list, withSizes(k, state))
 				}
 			}

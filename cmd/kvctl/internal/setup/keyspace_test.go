@@ -7,6 +7,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
@@ -96,7 +97,7 @@ func TestCreateWhileOneNodeIsUnreachable(t *testing.T) {
 				// The catalog keeps its leader, so that no request has an unknown outcome.
 				node := "n3"
 				for _, r := range target.ReportedState(ctx, c).Nodes[2].Status.GetReplicas() {
-					if r.GetKeyspace() == store.CatalogName && r.GetLeader() == node {
+					if r.GetKeyspace() == contract.CatalogName && r.GetLeader() == node {
 						node = "n2"
 					}
 				}

@@ -18,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/textfile"
@@ -45,9 +46,9 @@ type groupPlaced struct {
 func (g groupPlaced) placed() (node.PlacedGroup, error) {
 	id, err := store.ParseGroupID(g.Group)
 	mode, invalid := store.ParseMode(g.Mode)
-	err = cmp.Or(err, invalid, store.CheckName("keyspace", g.Keyspace))
+	err = cmp.Or(err, invalid, contract.CheckName("keyspace", g.Keyspace))
 	for _, member := range g.Members {
-		err = cmp.Or(err, store.CheckName("node", member))
+		err = cmp.Or(err, contract.CheckName("node", member))
 	}
 	return node.PlacedGroup{Group: id, Keyspace: g.Keyspace, Mode: mode, Members: g.Members}, err
 }
@@ -74,7 +75,7 @@ type groupHeld struct {
 func (g groupHeld) held() (node.Held, error) {
 	id, err := store.ParseGroupID(g.Group)
 	for _, voter := range g.Voters {
-		err = cmp.Or(err, store.CheckName("node", voter))
+		err = cmp.Or(err, contract.CheckName("node", voter))
 	}
 	return node.Held{
 		Group: id, Term: g.Term, Index: g.Index, Applied: g.Applied, Revision: g.Revision, Epoch: g.Epoch, Members: g.Voters,
@@ -195,7 +196,7 @@ func (cs *Commands) recovered(out recoveredJSON) {
 	fit := 0
 	for _, g := range out.Groups {
 		name := g.Group
-		if name == store.CatalogGroup.String() {
+		if name == contract.CatalogGroup.String() {
 			name += " (catalog)"
 		}
 		if g.CaughtUp {
@@ -327,7 +328,7 @@ func readStock(path string) (node.Stock, error) {
 	}
 	var in recoveredJSON
 	text := textfile.NewReader(bytes.NewReader(data))
-	if err := json.NewDecoder(text).Decode(&in); err != nil || store.CheckName("node", in.Node) != nil || in.Cluster == "" {
+	if err := json.NewDecoder(text).Decode(&in); err != nil || contract.CheckName("node", in.Node) != nil || in.Cluster == "" {
 		return invalid(err)
 	}
 	stock := node.Stock{Node: in.Node, Cluster: in.Cluster}
@@ -352,7 +353,7 @@ func (cs *Commands) showRecovery(out recoveryJSON) {
 	rows, forced := [][]string{{"GROUP", "VOTERS", "LEFT", "PLAN"}}, 0
 	for _, g := range out.Groups {
 		name, plan := g.Group, "keeps its majority"
-		if name == store.CatalogGroup.String() {
+		if name == contract.CatalogGroup.String() {
 			name += " (catalog)"
 		} else if g.Keyspace != "" {
 			name += " (" + g.Keyspace + ")"

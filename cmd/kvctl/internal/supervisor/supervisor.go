@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/internal/sys/realtime"
 )
 
 // pollInterval is the interval of the checks whether the work has ended.
@@ -83,7 +83,7 @@ func (s *supervisor) stop() {
 // renewal arrived is then a lower limit.
 func (s *supervisor) age() time.Duration {
 	now := time.Now()
-	return max(store.Elapsed(s.heard, now), store.Elapsed(s.lease.Sent, now))
+	return max(realtime.Elapsed(s.heard, now), realtime.Elapsed(s.lease.Sent, now))
 }
 
 // end asks all processes to end, and returns when they have ended. It kills those that remain after

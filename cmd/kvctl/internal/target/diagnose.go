@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/storeerr"
@@ -62,7 +63,7 @@ func isGeneric(e *store.Error) bool {
 }
 
 func ofCatalog(e *store.Error) bool {
-	return e.Keyspace == store.CatalogName || e.Group == store.CatalogGroup
+	return e.Keyspace == contract.CatalogName || e.Group == contract.CatalogGroup
 }
 
 // outage is the state of a cluster just after a command has failed.

@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 
 func TestFailedCommandBlamesTheNodesThatItNeeds(t *testing.T) {
-	leads := &kvpb.StatusResponse{Replicas: []*kvpb.ReplicaStatus{{Keyspace: store.CatalogName, Ready: true, Role: "leader", Leader: "n1"}}}
+	leads := &kvpb.StatusResponse{Replicas: []*kvpb.ReplicaStatus{{Keyspace: contract.CatalogName, Ready: true, Role: "leader", Leader: "n1"}}}
 	for _, c := range []struct {
 		down []string
 		want string

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
@@ -193,7 +194,7 @@ func OnAnyNode(ctx context.Context, c localcluster.Cluster, ask func(kvpb.AdminC
 		<-ctx.Done()
 	}
 	if ctx.Err() != nil { // the nodes had no time to respond
-		return store.Expired(ctx, "the cluster")
+		return contract.Expired(ctx, "the cluster")
 	}
 	last := NoneAnswers(c)
 	for _, node := range nodes {
@@ -298,7 +299,7 @@ func servesWithout(s clusterstate.State, k shard.Keyspace, waiting []string) boo
 
 func knowsCatalogLeader(n clusterstate.Node) bool {
 	return slices.ContainsFunc(n.Status.GetReplicas(), func(r *kvpb.ReplicaStatus) bool {
-		return r.GetKeyspace() == store.CatalogName && clusterstate.Serves(r)
+		return r.GetKeyspace() == contract.CatalogName && clusterstate.Serves(r)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -48,7 +49,7 @@ func isWrite(x *dto.Metric) bool {
 }
 
 // fromClient reports whether a client sent the request. Nodes read the catalog for themselves.
-func fromClient(x *dto.Metric) bool { return doctor.Label(x, "keyspace") != store.CatalogName }
+func fromClient(x *dto.Metric) bool { return doctor.Label(x, "keyspace") != contract.CatalogName }
 
 func hasFailed(x *dto.Metric) bool {
 	return doctor.Label(x, "outcome") != string(store.OK) && fromClient(x)

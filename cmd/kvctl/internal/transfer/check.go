@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/rowfile"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -98,7 +99,7 @@ func (k *Keyspace) checkRow(row rowfile.Row, readErr error) error {
 	if row.Key == "" { // the hint of CheckKey is for a command line
 		return &rowfile.BadRow{Position: row.Position, Err: &store.Error{Code: store.Invalid, Msg: "the key is empty", Try: "a key in every row"}}
 	}
-	if err := cmp.Or(store.CheckKey(row.Key), k.checkKind(row), k.checkValues(row)); err != nil {
+	if err := cmp.Or(contract.CheckKey(row.Key), k.checkKind(row), k.checkValues(row)); err != nil {
 		return &rowfile.BadRow{Position: row.Position, Err: store.AsError(err)}
 	}
 	return nil
@@ -135,7 +136,7 @@ func (k *Keyspace) checkValues(row rowfile.Row) error {
 		return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the row has %d siblings, the limit is %d", len(row.Values), maxSiblings), Try: "kvctl conflicts resolve, before the export"}
 	}
 	for _, v := range row.Values {
-		if err := store.CheckValue(v.Data); err != nil {
+		if err := contract.CheckValue(v.Data); err != nil {
 			return err
 		}
 	}
@@ -157,7 +158,7 @@ func checkFields(row rowfile.Row) error {
 	}
 	seen := make(map[string]bool, len(row.Values))
 	for _, v := range row.Values {
-		if err := store.CheckField(v.Name); err != nil {
+		if err := contract.CheckField(v.Name); err != nil {
 			return err
 		}
 		if seen[v.Name] {

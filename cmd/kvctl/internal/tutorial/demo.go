@@ -17,6 +17,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -181,7 +182,7 @@ func (d *demo) awaitLeader(ctx context.Context, among []string) (leader string, 
 			return g.Leader, g.LeaderTerm, nil
 		}
 	}
-	return "", 0, store.Expired(ctx, "a leader of "+orders)
+	return "", 0, contract.Expired(ctx, "a leader of "+orders)
 }
 
 // greeting describes the new cluster on one line. It waits for the leader of orders, which may just

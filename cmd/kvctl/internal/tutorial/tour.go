@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -263,7 +264,7 @@ func (t *tour) everywhere(ctx context.Context, k shard.Keyspace, is func(views [
 			return nil
 		}
 	}
-	return store.Expired(ctx, "the replicas of "+k.Name+" to be equal")
+	return contract.Expired(ctx, "the replicas of "+k.Name+" to be equal")
 }
 
 func (t *tour) views(ctx context.Context, k shard.Keyspace) ([]string, error) {

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -119,7 +120,7 @@ func (s *Store) askPeers(ctx context.Context, ask func(context.Context, kvpb.Scr
 
 // AddScript serves the Publish of another node.
 func (s *Store) AddScript(_ context.Context, r *kvpb.AddScriptRequest) (*kvpb.AddScriptResponse, error) {
-	if err := store.CheckValue(r.GetSource()); err != nil {
+	if err := contract.CheckValue(r.GetSource()); err != nil {
 		return nil, err
 	}
 	s.Add(r.GetSource())

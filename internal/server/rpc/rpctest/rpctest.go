@@ -9,7 +9,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Permissive makes a store.Replica that embeds it an rpc.Replica. No session waits for it, and nothing in it
+// Permissive makes a contract.Replica that embeds it an rpc.Replica. No session waits for it, and nothing in it
 // has an owner.
 type Permissive struct{}
 

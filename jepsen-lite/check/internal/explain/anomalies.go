@@ -11,7 +11,7 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/stale"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
-	"github.com/dialkv/dialkv/jepsen-lite/isolation"
+	"github.com/dialkv/dialkv/jepsen-lite/internal/isolation"
 )
 
 const (

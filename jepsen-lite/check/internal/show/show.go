@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/history"
-	"github.com/dialkv/dialkv/jepsen-lite/isolation"
+	"github.com/dialkv/dialkv/jepsen-lite/internal/isolation"
 )
 
 // Text formats a name or a value of the history. See [isolation.Show].

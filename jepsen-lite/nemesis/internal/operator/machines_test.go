@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/internal/contract"
 )
 
 // slowNode is a cluster whose one node is never ready in time.
@@ -21,7 +21,7 @@ func (s slowNode) Ended(string) error { return s.ended }
 
 func (slowNode) Restart(ctx context.Context, _ string) error {
 	<-ctx.Done()
-	return store.Expired(ctx, "n1 to be ready")
+	return contract.Expired(ctx, "n1 to be ready")
 }
 
 // The error of a node has the advice that the repair needs. The end of the wait has none.

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/internal/setback"
@@ -259,7 +260,7 @@ func (o *Operator) stopSurvivors(ctx context.Context) (survivors []string, err e
 	for _, node := range remaining {
 		_ = o.machines.stop(ctx, node) // it may be down already
 		if held, err := o.cluster.Revisions(node); err == nil {
-			_, ok := held[store.CatalogGroup]
+			_, ok := held[contract.CatalogGroup]
 			survivors, hasCatalog = append(survivors, node), hasCatalog || ok
 		}
 	}

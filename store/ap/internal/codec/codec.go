@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/protocol/wire"
@@ -112,7 +113,7 @@ func decodePut(raw []byte) (e Entry, ok bool) {
 		}
 	}
 	e.Request = store.Request{Session: r.Uint(8), Number: r.Uint(9)}
-	return e, r.Done() && e.Dot.Actor != 0 && e.Dot.N != 0 && store.CheckKey(e.Key) == nil && store.CheckValue(e.Value) == nil
+	return e, r.Done() && e.Dot.Actor != 0 && e.Dot.N != 0 && contract.CheckKey(e.Key) == nil && contract.CheckValue(e.Value) == nil
 }
 
 func decodeAnyEntry(raw []byte) (Entry, error) {
@@ -147,14 +148,14 @@ func decodeAnyEntry(raw []byte) (Entry, error) {
 		return Entry{}, err
 	}
 	if e.Field != "" {
-		if err := store.CheckField(e.Field); err != nil {
+		if err := contract.CheckField(e.Field); err != nil {
 			return Entry{}, err
 		}
 	}
-	if err := errors.Join(store.CheckKey(e.Key), checkDeadline(e.Dot, e.Deadline)); err != nil {
+	if err := errors.Join(contract.CheckKey(e.Key), checkDeadline(e.Dot, e.Deadline)); err != nil {
 		return Entry{}, err
 	}
-	return e, store.CheckValue(e.Value)
+	return e, contract.CheckValue(e.Value)
 }
 
 // checkCount returns an error if the entry is not a valid write to a counter.

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/wire/wiretest"
 	"github.com/dialkv/dialkv/store"
@@ -119,7 +120,7 @@ func FuzzEntryFromTheWire(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if store.CheckKey(e.Key) != nil || store.CheckValue(e.Value) != nil || e.Dot.Actor == 0 || e.Dot.N == 0 {
+		if contract.CheckKey(e.Key) != nil || contract.CheckValue(e.Value) != nil || e.Dot.Actor == 0 || e.Dot.N == 0 {
 			t.Errorf("accepted %+v", e)
 		}
 		if e.Deadline > maxDeadline || e.Delete && e.Deadline > 0 || e.Expired && !e.Delete {

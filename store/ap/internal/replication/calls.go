@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -97,7 +98,7 @@ func (e *Endpoint) Quorum(ctx context.Context, key string, own KeyState) (KeySta
 }
 
 func noMajority(ctx context.Context, silent []string, members, needed int, last error) error {
-	e := store.Expired(ctx, "a majority of the members")
+	e := contract.Expired(ctx, "a majority of the members")
 	e.Msg = fmt.Sprintf("a quorum is %d of %d replicas, and %s did not respond to this node in time", needed, members, format.List(slices.Sorted(slices.Values(silent))))
 	e.Cause, e.Try = last, hint.NoReadQuorum.Try()
 	return e

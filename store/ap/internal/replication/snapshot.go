@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/scan"
@@ -206,7 +207,7 @@ func (in *incoming) take(row *logpb.SnapshotRow) error {
 		return codec.GarbageError{Cause: err}
 	}
 	_, _ = in.sum.Write(b)
-	if err := store.CheckKey(row.Key); err != nil {
+	if err := contract.CheckKey(row.Key); err != nil {
 		return codec.GarbageError{Cause: err}
 	}
 	continues := len(in.parts) > 0

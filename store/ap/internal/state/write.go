@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
@@ -92,7 +93,7 @@ func newWriteQueue(rounds *groupcommit.Rounds) *groupcommit.Queue[*Write] {
 // is not applied. A soft deadline of ctx moves while commits advance.
 func (a *Applier) Write(ctx context.Context, w *Write) (Result, error) {
 	if ctx.Err() != nil {
-		return Result{}, store.Expired(ctx, "earlier writes to be saved")
+		return Result{}, contract.Expired(ctx, "earlier writes to be saved")
 	}
 	if err := a.space.Engine().Admit(); err != nil {
 		return Result{}, err
@@ -117,7 +118,7 @@ func (a *Applier) Write(ctx context.Context, w *Write) (Result, error) {
 	case <-a.stopped:
 		return w.withdraw(ctx, ErrStopped)
 	case <-ctx.Done():
-		return w.withdraw(ctx, store.Expired(ctx, "earlier writes to be saved"))
+		return w.withdraw(ctx, contract.Expired(ctx, "earlier writes to be saved"))
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/realtime"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/store"
 )
 
 const (
@@ -52,7 +52,7 @@ func newClocks(own func() time.Time) *Clocks {
 // NoteReading records the answer of a peer that read its clock, in milliseconds since 1970, at some
 // moment between asked and now. It ignores answers that took too long to be precise.
 func (c *Clocks) NoteReading(peer string, ms int64, asked, now time.Time) {
-	took := store.Elapsed(asked, now)
+	took := realtime.Elapsed(asked, now)
 	if ms <= 0 || ms > maxClock || took > clockLimit {
 		return
 	}
@@ -112,7 +112,7 @@ func (c *Clocks) offsets(own, now time.Time) []time.Duration {
 	offsets := append(make([]time.Duration, 0, 8), 0)
 	for _, r := range c.peers {
 		since := now.Sub(r.at)
-		if slept := store.Elapsed(r.at, now) - since; since <= clockMemory && slept <= clockLimit {
+		if slept := realtime.Elapsed(r.at, now) - since; since <= clockMemory && slept <= clockLimit {
 			offsets = append(offsets, r.shown.Add(since).Sub(own))
 		}
 	}

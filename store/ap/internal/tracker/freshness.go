@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/realtime"
 	"github.com/dialkv/dialkv/internal/sys/wake"
-	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
 
@@ -154,7 +154,7 @@ func (f *Freshness) Oldest(now time.Time, have *causal.History) (peer string, ag
 	defer f.mu.Unlock()
 	for _, name := range f.members.Others {
 		p := f.settled(name, have)
-		a, known := store.Age(p.proved, now)
+		a, known := realtime.Age(p.proved, now)
 		if p.proved.IsZero() || !known {
 			return name, 0, false
 		}
@@ -193,7 +193,7 @@ func (f *Freshness) Request(began time.Time, bound time.Duration) <-chan struct{
 	defer f.mu.Unlock()
 	for _, name := range f.members.Others {
 		p := f.of(name)
-		if age, known := store.Age(p.sent, began); known && !p.sent.IsZero() && age <= bound {
+		if age, known := realtime.Age(p.sent, began); known && !p.sent.IsZero() && age <= bound {
 			continue
 		}
 		wake.Notify(p.ask)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -89,26 +90,26 @@ func (w *Cursor) SkipTo(m feed.Position) {
 
 // Progress returns a change without events, with the current entry of the cursor. It returns
 // Unavailable if no peer was heard for too long.
-func (w *Cursor) Progress() (store.Change, error) {
+func (w *Cursor) Progress() (contract.Change, error) {
 	if time.Since(w.openedAt) > watchDeaf && w.cfg.Tracker.IsolatedFor(watchDeaf) {
-		return store.Change{}, &store.Error{
+		return contract.Change{}, &store.Error{
 			Code: store.Unavailable, Msg: fmt.Sprintf("this replica has heard of none of the others for %v", watchDeaf), Try: "another node, or this one again",
 		}
 	}
 	v, _, err := w.cfg.Views.Latest()
 	if err != nil {
-		return store.Change{}, err
+		return contract.Change{}, err
 	}
 	w.known = v.Covered // closures arrive without a log entry
 	return w.change(nil), nil
 }
 
-func (w *Cursor) change(events []store.Event) store.Change {
-	return store.Change{Revision: w.count, Events: events, Entry: codec.EncodeDots(codec.Shortened(w.seen.Rebase(w.known), w.known).EntryDots(w.known))}
+func (w *Cursor) change(events []store.Event) contract.Change {
+	return contract.Change{Revision: w.count, Events: events, Entry: codec.EncodeDots(codec.Shortened(w.seen.Rebase(w.known), w.known).EntryDots(w.known))}
 }
 
 // Read returns the changes in the next part of the log: see feed.Cursor.
-func (w *Cursor) Read(f feed.Filter, until uint64) (changes []store.Change, next <-chan struct{}, err error) {
+func (w *Cursor) Read(f feed.Filter, until uint64) (changes []contract.Change, next <-chan struct{}, err error) {
 	v, next, err := w.cfg.Views.Acquire()
 	if err != nil {
 		return nil, nil, err
@@ -127,7 +128,7 @@ func (w *Cursor) Read(f feed.Filter, until uint64) (changes []store.Change, next
 }
 
 // readView returns one batch of the changes up to a position.
-func (w *Cursor) readView(v *state.View, f feed.Filter, until uint64) ([]store.Change, error) {
+func (w *Cursor) readView(v *state.View, f feed.Filter, until uint64) ([]contract.Change, error) {
 	w.known = v.Covered
 	var ok bool
 	if w.cursor, ok = v.SkipCut(w.cursor, w.seen); !ok {

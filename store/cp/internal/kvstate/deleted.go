@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
-	"github.com/dialkv/dialkv/store"
 )
 
 // A deleted key leaves no record, so a comparison of TARGET_DELETED searches the history of changes. The group
@@ -107,7 +107,7 @@ func (m *Machine) searchLatest(ctx context.Context, a absences) (next uint64, er
 			return 0, err
 		}
 		if ctx.Err() != nil {
-			return 0, store.Expired(ctx, "the search of the history")
+			return 0, contract.Expired(ctx, "the search of the history")
 		}
 	}
 	return v.Revision + 1, nil

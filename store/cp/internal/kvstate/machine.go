@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -287,7 +288,7 @@ func (m *Machine) Wait(ctx context.Context, good func(*View) bool) (*View, error
 		select {
 		case <-v.Next:
 		case <-ctx.Done():
-			return nil, store.Expired(ctx, "the state")
+			return nil, contract.Expired(ctx, "the state")
 		}
 	}
 }

@@ -3,8 +3,8 @@ package kvstate
 import (
 	"context"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
-	"github.com/dialkv/dialkv/store"
 )
 
 // A key that the index lacks must be read from the engine, with its value unless that has a row of its own. This cost
@@ -77,7 +77,7 @@ func (m *Machine) preloadStep(ctx context.Context, keys []string) (rest []string
 	case m.writing <- struct{}{}:
 		defer func() { <-m.writing }()
 	case <-ctx.Done():
-		return nil, store.Expired(ctx, "the leader to apply earlier writes")
+		return nil, contract.Expired(ctx, "the leader to apply earlier writes")
 	}
 	if m.broken {
 		return nil, nil // the command fails when it is proposed

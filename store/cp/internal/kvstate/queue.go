@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/scan"
@@ -52,7 +53,7 @@ func (m *Machine) Locate(ctx context.Context, key string) (*View, Position, erro
 			case <-loading:
 				continue
 			case <-ctx.Done():
-				return nil, at, store.Expired(ctx, "the queue to be read")
+				return nil, at, contract.Expired(ctx, "the queue to be read")
 			}
 		}
 		order, complete, err := v.scanQueue(ctx, prefix, shortQueueBytes)

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
@@ -360,10 +361,10 @@ func (g *Group) Term() uint64 { return g.inst.raft.Load().CurrentTerm() }
 func (g *Group) Role() string { return roleOf(g.inst.raft.Load()) }
 
 // Status returns the role, the leader, the term and the members, and whether Raft has started.
-func (g *Group) Status() (s store.Status, started bool) {
+func (g *Group) Status() (s contract.Status, started bool) {
 	ra := g.inst.raft.Load()
 	if ra == nil {
-		return store.Status{Role: "starting", Members: g.cfg.Bootstrap}, false
+		return contract.Status{Role: "starting", Members: g.cfg.Bootstrap}, false
 	}
 	s.Role, s.Leader, s.Term = roleOf(ra), leaderOf(ra), ra.CurrentTerm()
 	for _, server := range ra.GetConfiguration().Configuration().Servers {

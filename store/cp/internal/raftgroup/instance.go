@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/sys/wake"
@@ -87,7 +88,7 @@ func (in *instance) awaitRaft(ctx context.Context) (*raft.Raft, error) {
 	case <-in.running:
 		return in.raft.Load(), nil
 	case <-ctx.Done():
-		return nil, store.Expired(ctx, "the replica to start")
+		return nil, contract.Expired(ctx, "the replica to start")
 	}
 }
 

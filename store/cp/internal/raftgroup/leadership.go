@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/internal/contract"
 )
 
 // observe returns a channel that receives a value when the leader or this replica's role changes,
@@ -42,7 +42,7 @@ func (in *instance) lastContact(ra *raft.Raft) time.Time {
 
 // AwaitsPreVotes reports whether the member in status s is a candidate that has not begun a term of its own.
 // A transfer of leadership needs no pre-votes.
-func (g *Group) AwaitsPreVotes(s store.Status) bool {
+func (g *Group) AwaitsPreVotes(s contract.Status) bool {
 	return s.Role == "candidate" && g.inst.candidateIn.Load() == s.Term && g.inst.transferIn.Load() != s.Term
 }
 

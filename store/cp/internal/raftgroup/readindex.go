@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -48,14 +49,14 @@ type indexRequest struct {
 
 // round is the result of a read-index round.
 type round struct {
-	store.ReadIndex
+	contract.ReadIndex
 	err error
 }
 
 // ReadIndex waits for a round that begins after the call. A state that has applied the returned index
 // holds every write acknowledged before the call. Any member can ask. If the round fails and retry is
 // set, ReadIndex waits for further ones until ctx ends. The result is shared and must not be changed.
-func (g *Group) ReadIndex(ctx context.Context, retry bool) (*store.ReadIndex, error) {
+func (g *Group) ReadIndex(ctx context.Context, retry bool) (*contract.ReadIndex, error) {
 	r := g.rounds
 	for {
 		changed := r.inst.changed.Next()
@@ -74,7 +75,7 @@ func (g *Group) ReadIndex(ctx context.Context, retry bool) (*store.ReadIndex, er
 		case <-r.inst.down:
 			return nil, r.inst.stopping()
 		case <-ctx.Done():
-			failed = store.Expired(ctx, "a read-index round")
+			failed = contract.Expired(ctx, "a read-index round")
 		}
 		if !retry {
 			return nil, failed
@@ -97,7 +98,7 @@ func (r *rounds) awaitRetry(ctx context.Context, changed <-chan struct{}, last e
 		return r.inst.stopping()
 	case <-ctx.Done():
 	}
-	e := store.Expired(ctx, "a majority to confirm that this replica is up to date")
+	e := contract.Expired(ctx, "a majority to confirm that this replica is up to date")
 	if !errors.Is(last, context.DeadlineExceeded) && !errors.Is(last, context.Canceled) {
 		e.Cause = last
 	}
@@ -194,7 +195,7 @@ func (r *rounds) runRound(ctx context.Context, requests []*indexRequest) *round 
 	defer cancel()
 	ctx, span := traceRound(ctx, requests)
 	ctx = r.tapRound(ctx, requests)
-	result := &round{ReadIndex: store.ReadIndex{AskedAt: time.Now()}}
+	result := &round{ReadIndex: contract.ReadIndex{AskedAt: time.Now()}}
 	ra := r.inst.raft.Load()
 	if ra.State() == raft.Leader {
 		result.Index, result.err = r.confirmLeader(ctx, ra)

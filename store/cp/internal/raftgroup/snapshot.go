@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -30,7 +31,7 @@ func (g *Group) Snapshot(ctx context.Context) error {
 		}
 		return nil
 	case <-ctx.Done():
-		return store.Expired(ctx, "the snapshot")
+		return contract.Expired(ctx, "the snapshot")
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
 )
@@ -37,7 +38,7 @@ type confirmation struct {
 // ReadIndexes runs one read-index round for those of the groups that this node leads. It proves the same as
 // confirmLeader, but asks only as many voters as each group needs, and only once. It returns the indexes that were
 // confirmed. The reads of the other groups must call ReadIndex.
-func (m *Mux) ReadIndexes(ctx context.Context, groups []store.GroupID) map[store.GroupID]*store.ReadIndex {
+func (m *Mux) ReadIndexes(ctx context.Context, groups []store.GroupID) map[store.GroupID]*contract.ReadIndex {
 	askedAt := time.Now()
 	parts, voters, patience := m.beginConfirmations(groups)
 	replies, waiting := make(chan raftnet.TermReply, len(groups)*len(voters)), 0
@@ -58,10 +59,10 @@ func (m *Mux) ReadIndexes(ctx context.Context, groups []store.GroupID) map[store
 			return nil
 		}
 	}
-	indexes := make(map[store.GroupID]*store.ReadIndex, len(parts))
+	indexes := make(map[store.GroupID]*contract.ReadIndex, len(parts))
 	for group, c := range parts {
 		if c.missing == 0 && stillLeads(c.raft, c.term, c.members) {
-			indexes[group] = &store.ReadIndex{Index: c.index, AskedAt: askedAt}
+			indexes[group] = &contract.ReadIndex{Index: c.index, AskedAt: askedAt}
 			c.rounds.count.Add(1)
 			c.rounds.reads.Add(1)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
@@ -149,7 +150,7 @@ func (g *Group) completeTransfer(ctx context.Context, ra *raft.Raft, next succes
 			return &store.Error{Code: store.Unavailable, Msg: "leadership did not go to " + to, Cause: err}
 		}
 	case <-ctx.Done():
-		return store.Expired(ctx, "leadership to go to "+to)
+		return contract.Expired(ctx, "leadership to go to "+to)
 	}
 	return g.awaitLeader(ctx, ra, to)
 }
@@ -256,7 +257,7 @@ func (g *Group) awaitLeader(ctx context.Context, ra *raft.Raft, to string) error
 		case <-changed:
 		case <-look.C:
 		case <-ctx.Done():
-			return store.Expired(ctx, to+" to lead")
+			return contract.Expired(ctx, to+" to lead")
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/store"
 )
@@ -92,7 +93,7 @@ const snapshotsFolder = "snapshots"
 
 // HasFiles reports whether a data directory has the catalog's folder of snapshots, or a bbolt log that is not empty.
 func HasFiles(disk vfs.FS, dir string) bool {
-	if _, err := disk.Stat(disk.PathJoin(dir, snapshotsFolder, fileName(store.CatalogGroup))); err == nil {
+	if _, err := disk.Stat(disk.PathJoin(dir, snapshotsFolder, fileName(contract.CatalogGroup))); err == nil {
 		return true
 	}
 	names, _ := disk.List(dir) // opening the engine reports the error

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/budget"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/lua"
-	"github.com/dialkv/dialkv/store"
 )
 
 // Limits of one run.
@@ -68,7 +68,7 @@ func (r *Runner) Run(ctx context.Context, c Call) ([]byte, error) {
 	case r.running <- struct{}{}:
 		defer func() { <-r.running }()
 	case <-ctx.Done():
-		return nil, store.Expired(ctx, "other scripts to finish")
+		return nil, contract.Expired(ctx, "other scripts to finish")
 	}
 	return (&run{Call: c, ctx: ctx, limits: r.limits, countAt: memoryStep}).execute()
 }
@@ -105,7 +105,7 @@ func (r *run) Step() {
 		return
 	}
 	if r.ctx.Err() != nil {
-		r.stop(store.Expired(r.ctx, "the script"))
+		r.stop(contract.Expired(r.ctx, "the script"))
 	}
 	r.computed.Start()
 	if r.computed.Exceeds(r.limits.time) {

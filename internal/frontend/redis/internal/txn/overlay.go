@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/budget"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/decimal"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/batch"
 	"github.com/dialkv/dialkv/store"
@@ -272,7 +273,7 @@ func (o *overlay) Do(s store.Step) (store.StepResult, error) {
 }
 
 func (o *overlay) put(s store.Step) error {
-	if err := errors.Join(store.CheckKey(s.Key), store.CheckValue(s.Value), o.checkRoom(s.Key)); err != nil {
+	if err := errors.Join(contract.CheckKey(s.Key), contract.CheckValue(s.Value), o.checkRoom(s.Key)); err != nil {
 		return store.AsError(err)
 	}
 	if s.KeepTTL {

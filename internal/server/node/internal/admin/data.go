@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -49,7 +50,7 @@ func (a *Server) Dump(ctx context.Context, r *kvpb.DumpRequest) (*kvpb.DumpRespo
 
 // Inspect describes this node's replica of the group of a key, without asking others.
 func (a *Server) Inspect(_ context.Context, r *kvpb.InspectRequest) (*kvpb.InspectResponse, error) {
-	if err := store.CheckKey(r.Key); err != nil {
+	if err := contract.CheckKey(r.Key); err != nil {
 		return nil, err
 	}
 	k, known := a.cfg.Catalog.Topology().KeyspaceByID(r.KeyspaceId)
@@ -107,7 +108,7 @@ func (a *Server) SaveSnapshot(r *kvpb.SaveSnapshotRequest, stream grpc.ServerStr
 // ofCP returns this node's replica of a cp group, except for the catalog.
 func (a *Server) ofCP(id store.GroupID) (*cp.Replica, error) {
 	held, ok := a.cfg.Replicas.Serving(id)
-	if !ok || id == store.CatalogGroup {
+	if !ok || id == contract.CatalogGroup {
 		return nil, &store.Error{Code: store.Unavailable, Op: "snapshot", Node: a.cfg.Node, Group: id, Msg: "this node holds no replica of the group", Try: "one of its members"}
 	}
 	c, ok := held.(replicas.CP)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
@@ -108,7 +109,7 @@ func (v removal) checkCatalog() error {
 			stay = append(stay, known.Name)
 		}
 	}
-	lacking := v.unhealthy(store.CatalogGroup, stay, nil)
+	lacking := v.unhealthy(contract.CatalogGroup, stay, nil)
 	switch healthy := len(stay) - len(lacking); {
 	case len(stay) == 0 && len(v.topology.Nodes) == 1:
 		return v.refuse(store.Invalid, v.node+" is the only node", advice.Text("kvctl cluster destroy"))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
@@ -98,7 +99,7 @@ func (a *Server) decideStates(ctx context.Context, decide func(shard.Topology) e
 
 // findNode returns a node of t, or one that was removed.
 func (a *Server) findNode(t shard.Topology, name string) (shard.Node, error) {
-	if err := store.CheckName("node", name); err != nil {
+	if err := contract.CheckName("node", name); err != nil {
 		return shard.Node{}, err
 	}
 	if a.cfg.Catalog.Removed(name) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -27,7 +28,7 @@ func TestRemovalIsRefusedIfItLosesAMajority(t *testing.T) {
 		v.topology.Keyspaces = []shard.Keyspace{{ID: 2, Name: "orders", Mode: store.CP, Groups: 1, Replicas: 3, Placement: [][]string{all}}}
 		for _, node := range c.up {
 			v.statuses[node] = &kvpb.StatusResponse{Replicas: []*kvpb.ReplicaStatus{
-				{Group: store.CatalogGroup.String(), Ready: true},
+				{Group: contract.CatalogGroup.String(), Ready: true},
 				{Group: store.GroupID{Keyspace: 2}.String(), Ready: true},
 			}}
 		}

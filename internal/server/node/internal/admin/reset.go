@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -68,7 +69,7 @@ func (a backupServer) confirmLost(ctx context.Context, t shard.Topology, k shard
 			return statuses, err
 		}
 		if sleep.For(ctx, retryPause) != nil {
-			return nil, store.Expired(ctx, "the members of the groups")
+			return nil, contract.Expired(ctx, "the members of the groups")
 		}
 	}
 }

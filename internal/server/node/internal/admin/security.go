@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/security/certs"
@@ -88,7 +89,7 @@ func appendField[T string | []byte](b []byte, number protowire.Number, value T) 
 }
 
 func (a *Server) noCatalog() error {
-	return &store.Error{Code: store.Unavailable, Node: a.cfg.Node, Group: store.CatalogGroup, Msg: "this node cannot reach the catalog's majority", Try: "another node, or kvctl doctor"}
+	return &store.Error{Code: store.Unavailable, Node: a.cfg.Node, Group: contract.CatalogGroup, Msg: "this node cannot reach the catalog's majority", Try: "another node, or kvctl doctor"}
 }
 
 // SetUser adds a user or replaces the roles of one.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -95,7 +96,7 @@ func (a *Server) Status(ctx context.Context, r *kvpb.StatusRequest) (*kvpb.Statu
 func (a *Server) CheckLinks(ctx context.Context, _ *kvpb.CheckLinksRequest) (*kvpb.CheckLinksResponse, error) {
 	broken, err := a.cfg.Links.Check(ctx)
 	if err != nil {
-		return nil, store.Expired(ctx, "the probes of the links")
+		return nil, contract.Expired(ctx, "the probes of the links")
 	}
 	resp := new(kvpb.CheckLinksResponse)
 	for _, b := range broken {
@@ -182,7 +183,7 @@ func (a *Server) holdLeader(ctx context.Context, id store.GroupID, leader string
 }
 
 func (a *Server) groupOwner(ctx context.Context, id uint64, name string, number uint32) (shard.Keyspace, error) {
-	if id == store.CatalogKeyspace || id == 0 && name == store.CatalogName {
+	if id == contract.CatalogKeyspace || id == 0 && name == contract.CatalogName {
 		return a.cfg.Topology.System(), nil
 	}
 	k, err := a.cfg.Catalog.Keyspace(ctx, id, name)

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -50,8 +51,8 @@ type Local interface {
 	Changed(ctx context.Context, since uint64) (uint64, error)
 	// ChangesAfter returns the changes after the state that the entry names, and the entry of the
 	// current state. It may return Compacted instead.
-	ChangesAfter(ctx context.Context, e store.Entry) ([]store.Change, store.Entry, error)
-	Status() store.Status
+	ChangesAfter(ctx context.Context, e store.Entry) ([]contract.Change, store.Entry, error)
+	Status() contract.Status
 }
 
 // Store reads and writes the catalog through its majority. For an absent key Get returns nil and

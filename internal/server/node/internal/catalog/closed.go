@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -50,7 +51,7 @@ func SearchClosure(closures []Closure, number uint64) (i int, found bool) {
 
 // applyToClosures returns the closures after some changes of the catalog. It appends
 // to the lists of the argument, so that must be the newest state.
-func applyToClosures(closed map[store.GroupID][]Closure, changes []store.Change) (map[store.GroupID][]Closure, error) {
+func applyToClosures(closed map[store.GroupID][]Closure, changes []contract.Change) (map[store.GroupID][]Closure, error) {
 	closed = maps.Clone(closed)
 	for _, change := range changes {
 		for _, e := range change.Events {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -26,7 +27,7 @@ func (s *shelf) Read(context.Context, store.Query) (page store.Page, err error) 
 }
 
 func (s *shelf) Changed(context.Context, uint64) (uint64, error) { return 1, nil }
-func (s *shelf) Status() store.Status                            { return store.Status{Epoch: s.epoch} }
+func (s *shelf) Status() contract.Status                         { return contract.Status{Epoch: s.epoch} }
 
 func (s *shelf) Get(_ context.Context, key string) ([]byte, uint64, error) {
 	if value, ok := s.values[key]; ok {
@@ -48,7 +49,7 @@ func (s *shelf) Delete(_ context.Context, key string, _ uint64) error {
 	return nil
 }
 
-func (s *shelf) ChangesAfter(context.Context, store.Entry) ([]store.Change, store.Entry, error) {
+func (s *shelf) ChangesAfter(context.Context, store.Entry) ([]contract.Change, store.Entry, error) {
 	return nil, nil, store.Compacted
 }
 
@@ -150,7 +151,7 @@ func TestChangesOfClosuresEqualAReload(t *testing.T) {
 			}
 			v, err := load(t.Context(), s.Read, store.Query{})
 			if err == nil {
-				closed, err = applyToClosures(closed, []store.Change{{Events: []store.Event{e, {Key: stepKey}}}})
+				closed, err = applyToClosures(closed, []contract.Change{{Events: []store.Event{e, {Key: stepKey}}}})
 			}
 			if err != nil {
 				t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -55,7 +56,7 @@ func (v *view) defaultForRestore(saved string) string { return cmp.Or(v.currentD
 // default of the backup applies only if the cluster has neither a record nor a keyspace that can be the default.
 func (c *Catalog) PinDefault(ctx context.Context, saved string) error {
 	if saved != "" && saved != backup.NoDefault {
-		if err := store.CheckName("keyspace", saved); err != nil {
+		if err := contract.CheckName("keyspace", saved); err != nil {
 			return err
 		}
 	}

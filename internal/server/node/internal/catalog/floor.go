@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
@@ -65,10 +66,10 @@ func joinRecords(records []floorRecord) token.Deps {
 	return token.JoinAll(all)
 }
 
-func (f *Floor) state() store.Entry { return f.at.Entries().Of(store.CatalogGroup) }
+func (f *Floor) state() store.Entry { return f.at.Entries().Of(contract.CatalogGroup) }
 
 // apply returns the floor after changes of the catalog, which have led to the state.
-func (f *Floor) apply(changes []store.Change, state store.Entry) (*Floor, error) {
+func (f *Floor) apply(changes []contract.Change, state store.Entry) (*Floor, error) {
 	records, onlyAdded := slices.Clone(f.records), true
 	for _, c := range changes {
 		for _, e := range c.Events {
@@ -149,7 +150,7 @@ func (c *Catalog) Spill(ctx context.Context, d token.Entries) (mark token.Mark, 
 	if err != nil {
 		return mark, err
 	}
-	written, err := token.DepsOf(store.CatalogGroup, result.Entry)
+	written, err := token.DepsOf(contract.CatalogGroup, result.Entry)
 	return written.Mark, err
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
@@ -14,7 +15,7 @@ import (
 type history struct {
 	shelf
 	items   map[string]store.Item
-	changes []store.Change
+	changes []contract.Change
 	reads   int
 }
 
@@ -27,7 +28,7 @@ func (h *history) Read(context.Context, store.Query) (store.Page, error) {
 	return store.Page{Items: slices.Collect(maps.Values(h.items)), Revision: uint64(len(h.changes)), Entry: h.entry()}, nil
 }
 
-func (h *history) ChangesAfter(_ context.Context, e store.Entry) ([]store.Change, store.Entry, error) {
+func (h *history) ChangesAfter(_ context.Context, e store.Entry) ([]contract.Change, store.Entry, error) {
 	revision, err := token.Sum(e)
 	return h.changes[revision:], h.entry(), err
 }
@@ -38,7 +39,7 @@ func (h *history) Put(ctx context.Context, key string, value []byte, _ store.Con
 }
 
 func (h *history) Write(_ context.Context, c store.Command) (store.Result, error) {
-	change := store.Change{Revision: uint64(len(h.changes)) + 1}
+	change := contract.Change{Revision: uint64(len(h.changes)) + 1}
 	steps := []store.Step{{Op: c.Op, Key: c.Key, Value: c.Value}}
 	if c.Txn != nil {
 		steps = c.Txn.Then

@@ -9,12 +9,13 @@ import (
 
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/revision"
 	"github.com/dialkv/dialkv/store"
 )
 
 const (
-	firstID    = store.CatalogKeyspace + 1
+	firstID    = contract.CatalogKeyspace + 1
 	idsOfEpoch = 1 << 20 // keyspace IDs that each epoch of the catalog has
 	maxNames   = 1000    // that the catalog remembers
 )

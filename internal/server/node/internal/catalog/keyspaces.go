@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -132,7 +133,7 @@ func (s Spec) withDefaults(nodes int) Spec {
 }
 
 func (s Spec) check() error {
-	if err := store.CheckName("keyspace", s.Name); err != nil {
+	if err := contract.CheckName("keyspace", s.Name); err != nil {
 		return err
 	}
 	invalid := func(format string, args ...any) error {
@@ -389,7 +390,7 @@ func (c *Catalog) recordOf(ctx context.Context, name string) (shard.Keyspace, ui
 
 // rawRecordOf reads the record of a keyspace from the majority, and does not decode it.
 func (c *Catalog) rawRecordOf(ctx context.Context, name string) ([]byte, uint64, error) {
-	if err := store.CheckName("keyspace", name); err != nil {
+	if err := contract.CheckName("keyspace", name); err != nil {
 		return nil, 0, err
 	}
 	b, revision, err := c.remote.Get(ctx, keyspacePrefix+name)

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -18,7 +19,7 @@ import (
 // addresses. A node with the same name and another disk is refused, because it may have forgotten a
 // vote or an acknowledged write. So is a node that was removed.
 func (c *Catalog) AddNode(ctx context.Context, n shard.Node) error {
-	if err := store.CheckName("node", n.Name); err != nil {
+	if err := contract.CheckName("node", n.Name); err != nil {
 		return err
 	}
 	known, revision, err := c.node(ctx, n.Name)

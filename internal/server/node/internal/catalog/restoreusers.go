@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/store"
@@ -166,7 +167,7 @@ func checkNames(inUse map[string]bool, saved *auth.Table, caller string) error {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if err := store.CheckName("user or role", name); err != nil {
+		if err := contract.CheckName("user or role", name); err != nil {
 			return err
 		}
 		if inUse[name] {

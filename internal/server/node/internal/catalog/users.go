@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -41,7 +42,7 @@ func (c *Catalog) CheckUser(name string, roles []string) error {
 		return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the user would have %d roles, the limit is %d", len(roles), maxUserRoles), Try: "fewer roles with more grants"}
 	}
 	for _, checked := range append([]string{name}, roles...) {
-		if err := store.CheckName("user or role", checked); err != nil {
+		if err := contract.CheckName("user or role", checked); err != nil {
 			return err
 		}
 	}
@@ -139,7 +140,7 @@ func (c *Catalog) RevokeToken(ctx context.Context, name, id string) error {
 // Grant replaces the rights that a role has to the keys of a keyspace with a prefix. No rights remove
 // the grant, and the last grant the role. The keyspace may be auth.Everything.
 func (c *Catalog) Grant(ctx context.Context, role, keyspace, prefix string, rights auth.Rights) error {
-	if err := store.CheckName("role", role); err != nil {
+	if err := contract.CheckName("role", role); err != nil {
 		return err
 	}
 	g := auth.Grant{Name: keyspace, Prefix: prefix, Rights: rights}

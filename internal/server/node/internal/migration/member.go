@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -46,7 +47,7 @@ func (s *Service) FollowGate(ctx context.Context, id store.GroupID, replica repl
 func (s *Service) replica(ctx context.Context, keyspace uint64, shard uint32, entries ...[]byte) (replicas.Replica, error) {
 	id := store.GroupID{Keyspace: keyspace, Shard: shard}
 	r, ok := s.cfg.Replicas.Serving(id)
-	if !ok || id == store.CatalogGroup {
+	if !ok || id == contract.CatalogGroup {
 		return nil, &store.Error{Code: store.Unavailable, Group: id, Msg: "this node has no open replica of group " + id.String()}
 	}
 	for _, e := range entries {
@@ -61,7 +62,7 @@ func (s *Service) replica(ctx context.Context, keyspace uint64, shard uint32, en
 func (s *Service) Barrier(ctx context.Context, r *kvpb.BarrierRequest) (*kvpb.BarrierResponse, error) {
 	defer s.serve(r)()
 	if _, ok := s.cfg.Catalog.AwaitFloor(ctx, func(*catalog.Floor) bool { return s.cfg.Catalog.Topology().Revision >= r.Revision }); !ok {
-		return nil, store.Expired(ctx, "the catalog")
+		return nil, contract.Expired(ctx, "the catalog")
 	}
 	response := new(kvpb.BarrierResponse)
 	k, exists := s.cfg.Catalog.Topology().KeyspaceByID(r.KeyspaceId)

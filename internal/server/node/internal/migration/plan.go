@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/revision"
@@ -23,11 +24,11 @@ import (
 // spaceFactor is the disk space of a new replica for each byte of its data, which is also in its log for a while.
 const spaceFactor = 2
 
-var errNoCatalog = &store.Error{Code: store.Unavailable, Group: store.CatalogGroup, Msg: "this node cannot reach the catalog's majority", Try: "kvctl doctor"}
+var errNoCatalog = &store.Error{Code: store.Unavailable, Group: contract.CatalogGroup, Msg: "this node cannot reach the catalog's majority", Try: "kvctl doctor"}
 
 // newJob checks a request and places the new groups.
 func (s *Service) newJob(ctx context.Context, r *kvpb.MigrateRequest) (_ *job, err error) {
-	if err := store.CheckName("keyspace", r.GetName()); err != nil {
+	if err := contract.CheckName("keyspace", r.GetName()); err != nil {
 		return nil, err
 	}
 	if !s.cfg.Catalog.Sync(ctx) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -23,7 +24,7 @@ func (c *Controller) newCensus() *census {
 	s := &census{cfg: &c.cfg, led: make(map[string][]store.GroupID), statuses: make(map[string]*kvpb.StatusResponse)}
 	_, s.slowDisk = c.Disk()
 	for id, leader := range c.cfg.Topology.Get().Leaders {
-		if id != store.CatalogGroup {
+		if id != contract.CatalogGroup {
 			s.led[leader] = append(s.led[leader], id)
 		}
 	}
@@ -43,7 +44,7 @@ func (s *census) ask(ctx context.Context, nodes []string) (silent []string) {
 			silent = append(silent, node)
 		}
 		for _, r := range responses[node].GetReplicas() {
-			if id, err := store.ParseGroupID(r.GetGroup()); err == nil && id != store.CatalogGroup && r.GetRole() == "leader" {
+			if id, err := store.ParseGroupID(r.GetGroup()); err == nil && id != contract.CatalogGroup && r.GetRole() == "leader" {
 				s.led[node] = append(s.led[node], id)
 			}
 		}
@@ -84,7 +85,7 @@ func (s *census) voters(g ledGroup) (voters []shard.Voter) {
 
 // assign returns the transfer of a group to a node, and counts it as complete.
 func (s *census) assign(g ledGroup, to, reason string) transfer {
-	if id := g.status.Group; id != store.CatalogGroup {
+	if id := g.status.Group; id != contract.CatalogGroup {
 		s.led[to] = append(s.led[to], id)
 	}
 	return transfer{ledGroup: g, to: to, reason: reason}

@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -175,7 +176,7 @@ const catalogJoinWait = 5 * time.Second
 // recorded node becomes a member, leaving nodes are removed, and groups that lack a member get one.
 func (c *Controller) ManageCatalog(ctx context.Context) error {
 	drained := false
-	c.onChange(ctx, store.CatalogGroup, c.cfg.Replicas.System().LeaderChanged, c.cfg.GossipChanged, func(ctx context.Context) error {
+	c.onChange(ctx, contract.CatalogGroup, c.cfg.Replicas.System().LeaderChanged, c.cfg.GossipChanged, func(ctx context.Context) error {
 		c.cfg.Woken()
 		if now := c.Draining(); now != drained {
 			drained = now

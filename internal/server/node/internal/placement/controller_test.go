@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
-	"github.com/dialkv/dialkv/store"
 )
 
 func TestFailedWorkIsRetriedWithGrowingPausesAndAtOnceOnADrain(t *testing.T) {
@@ -21,7 +21,7 @@ func TestFailedWorkIsRetriedWithGrowingPausesAndAtOnceOnADrain(t *testing.T) {
 
 		var calls []time.Duration
 		began := time.Now()
-		c.onChange(ctx, store.CatalogGroup, never, never, func(context.Context) error {
+		c.onChange(ctx, contract.CatalogGroup, never, never, func(context.Context) error {
 			if calls = append(calls, time.Since(began)); len(calls) < 3 {
 				return errLater
 			}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -20,7 +21,7 @@ import (
 const transferWait = 10 * time.Second
 
 // otherVoters returns the voters of a group except for this node.
-func otherVoters(s store.Status) []string {
+func otherVoters(s contract.Status) []string {
 	return slices.DeleteFunc(slices.Clone(s.Members), func(name string) bool {
 		return name == s.Node || slices.Contains(s.NonVoters, name)
 	})
@@ -176,8 +177,8 @@ func (c *Controller) drained() <-chan struct{} {
 // ledGroup is a group that this node leads.
 type ledGroup struct {
 	replica  *cp.Replica
-	status   store.Status   // from before other voters were asked, so that they do not seem to lag
-	keyspace shard.Keyspace // zero for the catalog
+	status   contract.Status // from before other voters were asked, so that they do not seem to lag
+	keyspace shard.Keyspace  // zero for the catalog
 }
 
 func (c *Controller) describe(r *cp.Replica) ledGroup {
@@ -188,7 +189,7 @@ func (c *Controller) describe(r *cp.Replica) ledGroup {
 
 // led returns the groups that this node leads and another voter could lead.
 func (c *Controller) led() (led []ledGroup) {
-	for _, id := range append([]store.GroupID{store.CatalogGroup}, c.cfg.Replicas.IDs()...) {
+	for _, id := range append([]store.GroupID{contract.CatalogGroup}, c.cfg.Replicas.IDs()...) {
 		if r, ok := c.cfg.Replicas.Leader(id); ok {
 			led = append(led, c.describe(r))
 		}

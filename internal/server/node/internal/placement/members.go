@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -56,7 +57,7 @@ func (c *Controller) handOver(ctx context.Context, r *cp.Replica, target []strin
 }
 
 // asRecorded reports whether the group has its recorded members, and no change is pending.
-func asRecorded(s store.Status, k shard.Keyspace, number uint32) bool {
+func asRecorded(s contract.Status, k shard.Keyspace, number uint32) bool {
 	return k.Move(number).Settled() && len(s.NonVoters) == 0 && sameNames(s.Members, k.Target(number))
 }
 

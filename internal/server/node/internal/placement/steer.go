@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
@@ -78,7 +79,7 @@ func (c *Controller) steer(ctx context.Context, least shard.Motive) bool {
 // leastMotive returns the least motive for which the leadership of a group may move now.
 func (c *Controller) leastMotive(g ledGroup) shard.Motive {
 	id := g.status.Group
-	if id == store.CatalogGroup || !g.keyspace.Move(id.Shard).Settled() || c.held.has(hold{id, g.keyspace.LeaderZone}) {
+	if id == contract.CatalogGroup || !g.keyspace.Move(id.Shard).Settled() || c.held.has(hold{id, g.keyspace.LeaderZone}) {
 		return shard.ForDisk
 	}
 	return shard.ForBalance

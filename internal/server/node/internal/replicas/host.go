@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -117,7 +118,7 @@ func Open(cfg Config) (h *Host, err error) {
 	if cfg.Founder {
 		founders = []string{cfg.Node}
 	}
-	h.system, err = h.openCP(store.CatalogGroup, founders, 0, nil)
+	h.system, err = h.openCP(contract.CatalogGroup, founders, 0, nil)
 	return h, err
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -24,7 +25,7 @@ func (h *Host) System() *cp.Replica { return h.system }
 
 // Find returns the replica of a group if it is open.
 func (h *Host) Find(id store.GroupID) (Replica, bool) {
-	if id == store.CatalogGroup {
+	if id == contract.CatalogGroup {
 		return CP{h.system}, true
 	}
 	if run := h.get(id); run != nil {
@@ -37,7 +38,7 @@ func (h *Host) Find(id store.GroupID) (Replica, bool) {
 func (h *Host) Serving(id store.GroupID) (Replica, bool) {
 	run := h.get(id)
 	if run == nil {
-		return CP{h.system}, id == store.CatalogGroup
+		return CP{h.system}, id == contract.CatalogGroup
 	}
 	r, open := run.replica()
 	return r, open && !run.recovering.Load()
@@ -91,7 +92,7 @@ func (h *Host) list() map[store.GroupID]*group {
 // State describes a group of which the node has, or should have, a replica.
 type State struct {
 	Keyspace string
-	Status   store.Status
+	Status   contract.Status
 	replica  Replica // nil for the catalog, and if none is open
 	closed   string  // why no replica is open; "" if one is
 	stuck    string  // why the replica cannot commit; "" if it can
@@ -155,12 +156,12 @@ func (g State) Detail() string {
 
 // States returns the catalog's group and the groups that t places on this node, in order.
 func (h *Host) States(t shard.Topology) []State {
-	all := []State{{Keyspace: store.CatalogName, Status: h.system.Status(), stuck: stallsOf(CP{h.system}).problem()}}
+	all := []State{{Keyspace: contract.CatalogName, Status: h.system.Status(), stuck: stallsOf(CP{h.system}).problem()}}
 	all[0].Handover = all[0].inHandover(CP{h.system})
 	for id, k := range PlacedOn(t, h.cfg.Node) {
 		m := k.Move(id.Shard)
 		g := State{
-			Keyspace: k.Name, Status: store.Status{Group: id, Mode: k.Mode},
+			Keyspace: k.Name, Status: contract.Status{Group: id, Mode: k.Mode},
 			Unneeded: slices.Contains(m.Joining, h.cfg.Node) || slices.Contains(m.Leaving, h.cfg.Node) || k.Migration != nil,
 		}
 		if run := h.get(id); run == nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
@@ -101,7 +102,7 @@ func (s *Service) Fit(ctx context.Context, group store.GroupID, proved token.Dep
 		return s.fitAfterRefusal(ctx, group, proved, refusals)
 	}
 	r, ok := s.cfg.Replicas.Find(group)
-	if !ok || group == store.CatalogGroup || !s.isCrowded(r.Deps().Entries.Join(proved.Entries)) ||
+	if !ok || group == contract.CatalogGroup || !s.isCrowded(r.Deps().Entries.Join(proved.Entries)) ||
 		proved.Entries.Beyond(r.Deps().Entries).Empty() {
 		return proved, nil
 	}
@@ -216,7 +217,7 @@ func (s *Service) addToFloor(ctx context.Context, d token.Entries, wait time.Dur
 		}
 		return spilled.Join(safe), mark.Join(newer), nil
 	case <-ctx.Done():
-		return spilled, mark, store.Expired(ctx, "the catalog")
+		return spilled, mark, contract.Expired(ctx, "the catalog")
 	}
 }
 
@@ -286,7 +287,7 @@ func (s *Service) tidy(ctx context.Context) error {
 		if sleep.For(ctx, tidyPeriod) != nil || s.isLarge() && sleep.For(ctx, rand.N(tidyPeriod)) != nil {
 			return nil
 		}
-		if _, leads := s.cfg.Replicas.Leader(store.CatalogGroup); leads && s.cfg.Catalog.Floor().RecordsAfter(s.settling.Load()) >= mergeRecords {
+		if _, leads := s.cfg.Replicas.Leader(contract.CatalogGroup); leads && s.cfg.Catalog.Floor().RecordsAfter(s.settling.Load()) >= mergeRecords {
 			s.compactFloor(ctx, s.settling.Load(), math.MaxUint64, token.Deps{})
 		}
 		s.relieveCrowded(ctx)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
@@ -32,7 +33,7 @@ func (fixedCatalog) Changed(_ context.Context, since uint64) (uint64, error) {
 
 func (c fixedCatalog) Read(context.Context, store.Query) (store.Page, error) {
 	item := store.Item{Key: "seen/a", Values: [][]byte{c.record.EncodeParts()}, Created: floorRevision, Revision: floorRevision}
-	return store.Page{Items: []store.Item{item}, Revision: floorRevision, Entry: markAt(floorRevision).Of(store.CatalogGroup)}, nil
+	return store.Page{Items: []store.Item{item}, Revision: floorRevision, Entry: markAt(floorRevision).Of(contract.CatalogGroup)}, nil
 }
 
 func floorOf(t *testing.T, record token.Deps) *catalog.Floor {
@@ -111,7 +112,7 @@ func checkReplaceByMark(t *testing.T, noted, proved, settled, spillable token.De
 		}
 		return d.Join(settled)
 	}
-	kept := carried.Join(r.noted).Without(store.CatalogGroup)
+	kept := carried.Join(r.noted).Without(contract.CatalogGroup)
 	switch {
 	case err != nil:
 		fail("an error")
@@ -119,7 +120,7 @@ func checkReplaceByMark(t *testing.T, noted, proved, settled, spillable token.De
 		fail("the write has lost a dependency")
 	case !noted.Beyond(covered(r.noted)).Empty():
 		fail("the replica has lost a dependency")
-	case !carried.Without(store.CatalogGroup).Beyond(proved).Empty():
+	case !carried.Without(contract.CatalogGroup).Beyond(proved).Empty():
 		fail("the write carries a dependency that was not proved")
 	case !kept.Within(settled.Join(floor.Deps).Join(spillable)).Empty():
 		fail("a dependency is kept without need")

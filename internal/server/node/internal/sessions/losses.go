@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -94,7 +95,7 @@ func (s *Service) lostByReceipts(seen token.Deps, v *survey, missing []*kvpb.Mis
 		}
 	}
 	if outdated {
-		lost = append(lost, &kvpb.MissingWrites{KeyspaceId: store.CatalogKeyspace, Lost: true, Held: token.Deps{Mark: seen.Mark, Receipts: receipts}.Of(store.CatalogGroup)})
+		lost = append(lost, &kvpb.MissingWrites{KeyspaceId: contract.CatalogKeyspace, Lost: true, Held: token.Deps{Mark: seen.Mark, Receipts: receipts}.Of(contract.CatalogGroup)})
 	}
 	return lost, receipts
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -80,8 +81,8 @@ func (s *Service) awaitPeers(ctx context.Context, mark, previous token.Mark) {
 	for len(awaited) > 0 {
 		select {
 		case a := <-answers:
-			h := a.held[store.CatalogGroup]
-			current, _ := token.DepsOf(store.CatalogGroup, h.Current) // empty if the node has not responded
+			h := a.held[contract.CatalogGroup]
+			current, _ := token.DepsOf(contract.CatalogGroup, h.Current) // empty if the node has not responded
 			if !awaited[a.node] || len(h.Lacks) == 0 || !current.Mark.Covers(previous) {
 				delete(awaited, a.node)
 			} else { // the pauses for different nodes must not add up
@@ -116,7 +117,7 @@ func (s *Service) awaitStable(ctx context.Context, mark token.Mark) error {
 		case <-changed:
 		case s.floors.wanted <- struct{}{}:
 		case <-ctx.Done():
-			return store.Expired(ctx, "the catalog's followers")
+			return contract.Expired(ctx, "the catalog's followers")
 		}
 	}
 }
@@ -170,7 +171,7 @@ func (s *Service) fetchFloor(ctx context.Context, _ token.Entries) (none token.E
 	next.Revision++
 	v := s.locate(ctx, next.Entries(), locateWait)
 	s.ask(ctx, v, s.slowNodes(), (*finding).isHeld)
-	f := v.groups[store.CatalogGroup]
+	f := v.groups[contract.CatalogGroup]
 	if f == nil || !f.isHeld() || f.holders[0] == s.cfg.Node {
 		return none, nil
 	}
@@ -180,7 +181,7 @@ func (s *Service) fetchFloor(ctx context.Context, _ token.Entries) (none token.E
 	}
 	floor, err := catalog.ReadFloor(ctx, func(ctx context.Context, q store.Query) (store.Page, error) {
 		request := protocol.ToQuery(q)
-		request.KeyspaceId = store.CatalogKeyspace
+		request.KeyspaceId = contract.CatalogKeyspace
 		response, err := kv.Read(ctx, request)
 		if err != nil {
 			return store.Page{}, protocol.FromStatus(err)

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -51,7 +52,7 @@ func (s *Service) dropSettled(ctx context.Context) error {
 			all = append(all, r.Deps())
 		}
 		floor := s.cfg.Catalog.Floor()
-		_, leads := s.cfg.Replicas.Leader(store.CatalogGroup)
+		_, leads := s.cfg.Replicas.Leader(contract.CatalogGroup)
 		if leads {
 			all = append(all, floor.Deps.Replace(unsynced(s.cfg.Catalog.Topology(), floor.Deps.Entries), token.Mark{}))
 			s.settling.Store(floor.Revision())

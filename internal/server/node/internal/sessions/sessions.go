@@ -19,6 +19,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -168,7 +169,7 @@ func (s *Service) Missing(ctx context.Context, seen token.Deps) (missing []*kvpb
 		m := &kvpb.MissingWrites{
 			KeyspaceId: group.Keyspace, Shard: group.Shard, Held: f.held.Of(group), Lost: f.isLost(group), Nodes: f.unreachable(),
 		}
-		if group == store.CatalogGroup {
+		if group == contract.CatalogGroup {
 			ofFloor = cmp.Or(ofFloor, m)
 		} else {
 			missing = append(missing, m)
@@ -176,8 +177,8 @@ func (s *Service) Missing(ctx context.Context, seen token.Deps) (missing []*kvpb
 	}
 	lost, receipts := s.lostByReceipts(seen, v, missing)
 	if ofFloor != nil {
-		held, _ := token.DepsOf(store.CatalogGroup, ofFloor.GetHeld()) // it was encoded just now
-		ofFloor.Held = token.Deps{Mark: held.Mark, Receipts: receipts}.Of(store.CatalogGroup)
+		held, _ := token.DepsOf(contract.CatalogGroup, ofFloor.GetHeld()) // it was encoded just now
+		ofFloor.Held = token.Deps{Mark: held.Mark, Receipts: receipts}.Of(contract.CatalogGroup)
 		missing = slices.Insert(missing, 0, ofFloor)
 	}
 	return append(missing, lost...)
@@ -203,7 +204,7 @@ func (s *Service) missingOfFloor(ctx context.Context, floor *catalog.Floor, seen
 		}
 		nodes := slices.Concat(missing.GetNodes(), f.unreachable())
 		slices.Sort(nodes)
-		missing = &kvpb.MissingWrites{KeyspaceId: store.CatalogKeyspace, Nodes: slices.Compact(nodes)}
+		missing = &kvpb.MissingWrites{KeyspaceId: contract.CatalogKeyspace, Nodes: slices.Compact(nodes)}
 	}
 	return missing
 }

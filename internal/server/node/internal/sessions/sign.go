@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
@@ -17,7 +18,7 @@ import (
 func (s *Service) createKey(ctx context.Context) error {
 	c := s.cfg.Catalog
 	for c.Await(ctx, func() bool { return c.Version().Allows(clusterversion.Signatures) }) && c.SigningKey() == nil {
-		if _, leads := s.cfg.Replicas.Leader(store.CatalogGroup); leads {
+		if _, leads := s.cfg.Replicas.Leader(contract.CatalogGroup); leads {
 			limited, cancel := context.WithTimeout(ctx, floorWait)
 			_ = c.CreateSigningKey(limited) // the loop tries again
 			cancel()
@@ -44,7 +45,7 @@ func (s *Service) Sign(group store.GroupID, entry store.Entry, others token.Entr
 // its other sessions could not get these writes.
 func (s *Service) signed(d token.Entries, session *token.Token) token.Entries {
 	key := s.cfg.Catalog.SigningKey()
-	if d.Empty() || key == nil || s.cfg.Topology.Get().Leaders[store.CatalogGroup] == "" {
+	if d.Empty() || key == nil || s.cfg.Topology.Get().Leaders[contract.CatalogGroup] == "" {
 		return token.Entries{}
 	}
 	return key.Verify(d, session, s.cfg.Clock())

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -118,7 +119,7 @@ func (s *Service) holdings(ctx context.Context, node string, d token.Entries) (r
 		return held, err
 	case <-ctx.Done():
 		p.silentSince.CompareAndSwap(nil, &asked)
-		return nil, store.Expired(ctx, node)
+		return nil, contract.Expired(ctx, node)
 	}
 }
 
@@ -267,7 +268,7 @@ func (s *Service) locate(ctx context.Context, seen token.Entries, wait time.Dura
 		one := seen.Only(group)
 		knew := s.deps.knows(group.Keyspace) // before the look at what there is now
 		k, ok := s.cfg.Catalog.Topology().KeyspaceByID(group.Keyspace)
-		if group.Keyspace == store.CatalogKeyspace {
+		if group.Keyspace == contract.CatalogKeyspace {
 			k, ok = s.cfg.Topology.System(), true
 		}
 		if !ok && !knew && !asked {

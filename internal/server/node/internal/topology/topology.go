@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -53,7 +54,7 @@ func (v *View) Get() shard.Topology { return *v.current.Load() }
 
 // Keyspace returns a keyspace by its ID or name, and waits while a migration has paused it. Only nodes may use the catalog's own.
 func (v *View) Keyspace(ctx context.Context, id uint64, name string) (*shard.Keyspace, error) {
-	if id != store.CatalogKeyspace && name != store.CatalogName {
+	if id != contract.CatalogKeyspace && name != contract.CatalogName {
 		if k := v.cfg.Catalog.Known(id); k != nil && !k.Paused && k.Migration == nil { // nearly every request
 			return k, nil
 		}
@@ -62,7 +63,7 @@ func (v *View) Keyspace(ctx context.Context, id uint64, name string) (*shard.Key
 	}
 	if p, ok := peer.FromContext(ctx); ok && p.Addr.String() == link.Client {
 		return nil, &store.Error{
-			Code: store.Denied, Keyspace: store.CatalogName, Msg: "the catalog's keyspace is for nodes",
+			Code: store.Denied, Keyspace: contract.CatalogName, Msg: "the catalog's keyspace is for nodes",
 			Try: hint.ListKeyspaces.Try(),
 		}
 	}
@@ -145,7 +146,7 @@ func (v *View) Refresh() {
 	}
 	t.Keyspaces = append([]shard.Keyspace{v.System()}, serving(t.Keyspaces)...)
 	t.Leaders = make(map[store.GroupID]string)
-	note := func(s store.Status) {
+	note := func(s contract.Status) {
 		if s.Leader != "" {
 			t.Leaders[s.Group] = s.Leader
 		}
@@ -178,5 +179,5 @@ func (v *View) System() shard.Keyspace {
 		members = v.cfg.Book.Names()
 		slices.Sort(members)
 	}
-	return shard.Keyspace{ID: store.CatalogKeyspace, Name: store.CatalogName, Mode: store.CP, Groups: 1, Placement: [][]string{members}}
+	return shard.Keyspace{ID: contract.CatalogKeyspace, Name: contract.CatalogName, Mode: store.CP, Groups: 1, Placement: [][]string{members}}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -53,13 +54,13 @@ func TestRefreshAddsTheCatalogsKeyspaceAndItsLeader(t *testing.T) {
 		t.Errorf("before Refresh: %+v", got)
 	}
 
-	for v.Get().Leaders[store.CatalogGroup] != "n1" {
+	for v.Get().Leaders[contract.CatalogGroup] != "n1" {
 		<-changed
 		v.Refresh()
 	}
 
 	got := v.Get()
-	if k, _ := got.Keyspace(store.CatalogName); got.Cluster != "cluster" || got.Epoch != 7 || !slices.Equal(k.Members(0), []string{"n1"}) {
+	if k, _ := got.Keyspace(contract.CatalogName); got.Cluster != "cluster" || got.Epoch != 7 || !slices.Equal(k.Members(0), []string{"n1"}) {
 		t.Errorf("after Refresh: %+v", got)
 	}
 	if got.Version != 2 {

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -214,7 +215,7 @@ func (g *group) wantFields(key string, names []string, values ...string) {
 
 // sameAsModel sends the same random calls to the home replica and to the model.
 func sameAsModel(g *group) {
-	model := &group{T: g.T, cfg: g.cfg, replicas: []store.Replica{NewModel(g.cfg.Mode, g.cfg.Policy)}}
+	model := &group{T: g.T, cfg: g.cfg, replicas: []contract.Replica{NewModel(g.cfg.Mode, g.cfg.Policy)}}
 	cases := 0
 	rapid.Check(hideDeadline{g.T}, func(t *rapid.T) {
 		cases++

@@ -1,4 +1,4 @@
-package store_test
+package contract_test
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -17,10 +18,10 @@ type rule[T any] struct {
 	want store.Code
 }
 
-func keeps[T interface{ Check() error }](t *testing.T, rules []rule[T]) {
+func keeps[T any](t *testing.T, check func(T) error, rules []rule[T]) {
 	t.Helper()
 	for _, r := range rules {
-		is(t, r.what, r.it.Check(), r.want)
+		is(t, r.what, check(r.it), r.want)
 	}
 }
 
@@ -33,7 +34,7 @@ func put(key string) store.Step { return store.Step{Op: store.Put, Key: key} }
 
 func TestCommandCheck(t *testing.T) {
 	then := &store.Txn{Then: []store.Step{put("k")}}
-	keeps(t, []rule[store.Command]{
+	keeps(t, contract.CheckCommand, []rule[store.Command]{
 		{"put", store.Command{Op: store.Put, Key: "k"}, ""},
 		{"put of the largest", store.Command{Op: store.Put, Key: longKey[1:], Value: bigValue[1:]}, ""},
 		{"delete", store.Command{Op: store.Delete, Key: "k"}, ""},
@@ -93,7 +94,7 @@ func TestCommandHasNoFieldThatMeansNothing(t *testing.T) {
 	}
 	for op, c := range whole {
 		c.Op = op
-		is(t, op.String(), c.Check(), "")
+		is(t, op.String(), contract.CheckCommand(c), "")
 		for _, f := range fields {
 			want := store.Invalid
 			for _, may := range f.of {
@@ -103,8 +104,8 @@ func TestCommandHasNoFieldThatMeansNothing(t *testing.T) {
 			}
 			with := c
 			f.set(&with)
-			is(t, fmt.Sprintf("%v with a %s", op, f.name), with.Check(), want)
-			if err := with.Check(); want != "" && err != nil && !strings.Contains(err.Error(), f.name) {
+			is(t, fmt.Sprintf("%v with a %s", op, f.name), contract.CheckCommand(with), want)
+			if err := contract.CheckCommand(with); want != "" && err != nil && !strings.Contains(err.Error(), f.name) {
 				t.Errorf("%v with a %s: %v does not name it", op, f.name, err)
 			}
 		}
@@ -132,7 +133,7 @@ func TestConditionCheck(t *testing.T) {
 		{"a revision for absence", store.Condition{Kind: store.IfAbsent, Revision: 7}, store.Invalid},
 	} {
 		for _, op := range []store.Op{store.Put, store.Delete, store.Increment} {
-			is(t, fmt.Sprintf("%v if %s", op, c.what), store.Command{Op: op, Key: "k", If: c.cond}.Check(), c.want)
+			is(t, fmt.Sprintf("%v if %s", op, c.what), contract.CheckCommand(store.Command{Op: op, Key: "k", If: c.cond}), c.want)
 		}
 	}
 }
@@ -142,25 +143,25 @@ func TestTTLCheck(t *testing.T) {
 		store.MinTTL: "", time.Minute: "", store.MaxTTL: "",
 		store.MinTTL - 1: store.Invalid, store.MaxTTL + 1: store.Invalid, 1: store.Invalid, -1: store.Invalid, -time.Hour: store.Invalid, -1 << 63: store.Invalid,
 	} {
-		is(t, ttl.String(), store.CheckTTL(ttl), want)
-		is(t, "grant of "+ttl.String(), store.Command{Op: store.Grant, TTL: ttl}.Check(), want)
+		is(t, ttl.String(), contract.CheckTTL(ttl), want)
+		is(t, "grant of "+ttl.String(), contract.CheckCommand(store.Command{Op: store.Grant, TTL: ttl}), want)
 	}
 	for ttl, want := range map[time.Duration]store.Code{
 		store.MinKeyTTL: "", store.MaxKeyTTL: "", store.MinKeyTTL - 1: store.Invalid, store.MaxKeyTTL + 1: store.Invalid, -1 << 63: store.Invalid,
 	} {
 		for _, op := range []store.Op{store.Put, store.Increment, store.SetTTL} {
-			is(t, fmt.Sprint(op, " for ", ttl), store.Command{Op: op, Key: "k", TTL: ttl}.Check(), want)
+			is(t, fmt.Sprint(op, " for ", ttl), contract.CheckCommand(store.Command{Op: op, Key: "k", TTL: ttl}), want)
 			txn := &store.Txn{Then: []store.Step{{Op: op, Key: "k", TTL: ttl}}}
-			is(t, fmt.Sprint("step ", op, " for ", ttl), store.Command{Op: store.Transact, Txn: txn}.Check(), want)
+			is(t, fmt.Sprint("step ", op, " for ", ttl), contract.CheckCommand(store.Command{Op: store.Transact, Txn: txn}), want)
 		}
 	}
-	is(t, "put with a lease that keeps the TTL", store.Command{Op: store.Put, Key: "k", KeepTTL: true, Lease: 1}.Check(), store.Invalid)
-	is(t, "put for ever", store.Command{Op: store.Put, Key: "k", TTL: 0}.Check(), "")
-	is(t, "grant of nothing", store.Command{Op: store.Grant, TTL: 0}.Check(), store.Invalid)
-	is(t, "put with both", store.Command{Op: store.Put, Key: "k", TTL: time.Minute, Lease: 1}.Check(), store.Invalid)
-	is(t, "put with a lease", store.Command{Op: store.Put, Key: "k", Lease: 1}.Check(), "")
-	is(t, "keep-alive of lease 0", store.Command{Op: store.KeepAlive}.Check(), store.Invalid)
-	is(t, "revoke of lease 0", store.Command{Op: store.Revoke}.Check(), store.Invalid)
+	is(t, "put with a lease that keeps the TTL", contract.CheckCommand(store.Command{Op: store.Put, Key: "k", KeepTTL: true, Lease: 1}), store.Invalid)
+	is(t, "put for ever", contract.CheckCommand(store.Command{Op: store.Put, Key: "k", TTL: 0}), "")
+	is(t, "grant of nothing", contract.CheckCommand(store.Command{Op: store.Grant, TTL: 0}), store.Invalid)
+	is(t, "put with both", contract.CheckCommand(store.Command{Op: store.Put, Key: "k", TTL: time.Minute, Lease: 1}), store.Invalid)
+	is(t, "put with a lease", contract.CheckCommand(store.Command{Op: store.Put, Key: "k", Lease: 1}), "")
+	is(t, "keep-alive of lease 0", contract.CheckCommand(store.Command{Op: store.KeepAlive}), store.Invalid)
+	is(t, "revoke of lease 0", contract.CheckCommand(store.Command{Op: store.Revoke}), store.Invalid)
 }
 
 func TestTxnCheck(t *testing.T) {
@@ -192,7 +193,7 @@ func TestTxnCheck(t *testing.T) {
 		{"a step too many in else", store.Txn{Else: append(full[:store.MaxTxnSteps:store.MaxTxnSteps], put("k"))}, store.TooLarge},
 		{"a bad step in else", store.Txn{Then: full, Else: []store.Step{{Op: store.Put}}}, store.Invalid},
 	} {
-		is(t, c.what, store.Command{Op: store.Transact, Txn: &c.txn}.Check(), c.want)
+		is(t, c.what, contract.CheckCommand(store.Command{Op: store.Transact, Txn: &c.txn}), c.want)
 	}
 }
 
@@ -203,7 +204,7 @@ func TestTxnSizeCountsKeysAndValuesOfAllItsParts(t *testing.T) {
 		Then: []store.Step{{Op: store.Put, Key: "k", Value: mega}},
 		Else: []store.Step{{Op: store.Put, Key: "k", Value: mega[:store.MaxRequest-2*store.MaxValue-3]}},
 	}
-	is(t, "as large as can be", store.Command{Op: store.Transact, Txn: &most}.Check(), "")
+	is(t, "as large as can be", contract.CheckCommand(store.Command{Op: store.Transact, Txn: &most}), "")
 	for what, grow := range map[string]func(*store.Txn){
 		"a comparison": func(t *store.Txn) {
 			t.If = append(t.If, store.Compare{Key: "k", Target: store.TargetLease, Relation: store.Less})
@@ -213,7 +214,7 @@ func TestTxnSizeCountsKeysAndValuesOfAllItsParts(t *testing.T) {
 	} {
 		larger := most
 		grow(&larger)
-		is(t, "larger by "+what, store.Command{Op: store.Transact, Txn: &larger}.Check(), store.TooLarge)
+		is(t, "larger by "+what, contract.CheckCommand(store.Command{Op: store.Transact, Txn: &larger}), store.TooLarge)
 	}
 }
 
@@ -236,14 +237,14 @@ func TestCompareCheck(t *testing.T) {
 		{"no relation", store.Compare{Key: "k", Target: store.TargetVersion}, store.Invalid},
 		{"an unknown relation", store.Compare{Key: "k", Target: store.TargetVersion, Relation: store.Greater + 1}, store.Invalid},
 	} {
-		is(t, c.what, store.Command{Op: store.Transact, Txn: &store.Txn{If: []store.Compare{c.compare}}}.Check(), c.want)
+		is(t, c.what, contract.CheckCommand(store.Command{Op: store.Transact, Txn: &store.Txn{If: []store.Compare{c.compare}}}), c.want)
 	}
 	for target := store.TargetVersion; target <= store.TargetLease; target++ {
 		for relation := store.Equal; relation <= store.Greater; relation++ {
 			number := store.Compare{Key: "k", Target: target, Relation: relation, Number: 7}
-			is(t, fmt.Sprintf("%v %v 7", target, relation), store.Command{Op: store.Transact, Txn: &store.Txn{If: []store.Compare{number}}}.Check(), "")
+			is(t, fmt.Sprintf("%v %v 7", target, relation), contract.CheckCommand(store.Command{Op: store.Transact, Txn: &store.Txn{If: []store.Compare{number}}}), "")
 			number.Value = []byte{} // empty is a value, too
-			is(t, fmt.Sprintf("%v %v a value", target, relation), store.Command{Op: store.Transact, Txn: &store.Txn{If: []store.Compare{number}}}.Check(), store.Invalid)
+			is(t, fmt.Sprintf("%v %v a value", target, relation), contract.CheckCommand(store.Command{Op: store.Transact, Txn: &store.Txn{If: []store.Compare{number}}}), store.Invalid)
 		}
 	}
 }
@@ -277,7 +278,7 @@ func TestStepCheck(t *testing.T) {
 		{"an increment with a value", store.Step{Op: store.Increment, Key: "k", Value: []byte("1")}, store.Invalid},
 	} {
 		for _, txn := range []store.Txn{{Then: []store.Step{put("k"), c.step}}, {Else: []store.Step{put("k"), c.step}}} {
-			err := store.Command{Op: store.Transact, Txn: &txn}.Check()
+			err := contract.CheckCommand(store.Command{Op: store.Transact, Txn: &txn})
 			is(t, c.what, err, c.want)
 			if c.want != "" && err != nil && !strings.Contains(err.Error(), "step 2") {
 				t.Errorf("%s: %v does not say which step", c.what, err)
@@ -314,7 +315,7 @@ func TestKeysOfACommand(t *testing.T) {
 }
 
 func TestQueryCheck(t *testing.T) {
-	keeps(t, []rule[store.Query]{
+	keeps(t, contract.CheckQuery, []rule[store.Query]{
 		{"get", store.Query{Key: "k"}, ""},
 		{"get of nothing", store.Query{}, store.Invalid},
 		{"get of a long key", store.Query{Key: longKey}, store.TooLarge},
@@ -368,14 +369,14 @@ func TestQueryLevelCheck(t *testing.T) {
 				if level <= store.Strong && (level == store.Bounded && bound > 0 || level != store.Bounded && bound == 0) {
 					want = ""
 				}
-				is(t, fmt.Sprintf("%v with the bound %v", level, bound), q.Check(), want)
+				is(t, fmt.Sprintf("%v with the bound %v", level, bound), contract.CheckQuery(q), want)
 			}
 		}
 	}
 }
 
 func TestWatchQueryCheck(t *testing.T) {
-	keeps(t, []rule[store.WatchQuery]{
+	keeps(t, contract.CheckWatch, []rule[store.WatchQuery]{
 		{"a key", store.WatchQuery{Key: "k"}, ""},
 		{"a prefix", store.WatchQuery{Prefix: "k", From: 7}, ""},
 		{"all", store.WatchQuery{All: true}, ""},
@@ -425,12 +426,12 @@ func TestChecksNameTheLimit(t *testing.T) {
 		err  error
 		says []string
 	}{
-		{store.CheckTTL(time.Millisecond), []string{"1ms", store.MinTTL.String(), store.MaxTTL.String()}},
-		{store.Query{Limit: store.MaxPage + 1}.Check(), []string{"1001", "1000"}},
-		{store.Query{Limit: 1, To: longKey}.Check(), []string{"4097", "4096"}},
-		{store.Query{Limit: 1, Page: strings.Repeat("A", 20000)}.Check(), []string{"20000", "16384"}},
-		{store.WatchQuery{Prefix: longKey}.Check(), []string{"4097", "4096"}},
-		{store.Command{Op: store.Transact, Txn: &store.Txn{Then: make([]store.Step, 1025)}}.Check(), []string{"1025", "1024"}},
+		{contract.CheckTTL(time.Millisecond), []string{"1ms", store.MinTTL.String(), store.MaxTTL.String()}},
+		{contract.CheckQuery(store.Query{Limit: store.MaxPage + 1}), []string{"1001", "1000"}},
+		{contract.CheckQuery(store.Query{Limit: 1, To: longKey}), []string{"4097", "4096"}},
+		{contract.CheckQuery(store.Query{Limit: 1, Page: strings.Repeat("A", 20000)}), []string{"20000", "16384"}},
+		{contract.CheckWatch(store.WatchQuery{Prefix: longKey}), []string{"4097", "4096"}},
+		{contract.CheckCommand(store.Command{Op: store.Transact, Txn: &store.Txn{Then: make([]store.Step, 1025)}}), []string{"1025", "1024"}},
 	} {
 		var e *store.Error
 		if !errors.As(c.err, &e) {

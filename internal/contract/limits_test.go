@@ -1,10 +1,11 @@
-package store_test
+package contract_test
 
 import (
 	"errors"
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -34,20 +35,20 @@ func TestKeyLimits(t *testing.T) {
 		strings.Repeat("é", store.MaxKey/2):   "",
 		strings.Repeat("é", store.MaxKey/2+1): store.TooLarge,
 	} {
-		is(t, "key "+key[:min(len(key), 20)], store.CheckKey(key), want)
+		is(t, "key "+key[:min(len(key), 20)], contract.CheckKey(key), want)
 	}
 }
 
 func TestKeyErrorIsShortWhateverTheKey(t *testing.T) {
-	if err := store.CheckKey(strings.Repeat("\xff", store.MaxKey)); len(err.Error()) > 300 {
+	if err := contract.CheckKey(strings.Repeat("\xff", store.MaxKey)); len(err.Error()) > 300 {
 		t.Errorf("%d bytes of message", len(err.Error()))
 	}
 }
 
 func TestValueLimit(t *testing.T) {
-	is(t, "no value", store.CheckValue(nil), "")
-	is(t, "the largest", store.CheckValue(make([]byte, store.MaxValue)), "")
-	is(t, "one more", store.CheckValue(make([]byte, store.MaxValue+1)), store.TooLarge)
+	is(t, "no value", contract.CheckValue(nil), "")
+	is(t, "the largest", contract.CheckValue(make([]byte, store.MaxValue)), "")
+	is(t, "one more", contract.CheckValue(make([]byte, store.MaxValue+1)), store.TooLarge)
 }
 
 func TestNameLimits(t *testing.T) {
@@ -68,6 +69,6 @@ func TestNameLimits(t *testing.T) {
 		strings.Repeat("n", store.MaxName):   "",
 		strings.Repeat("n", store.MaxName+1): store.Invalid,
 	} {
-		is(t, "name "+name, store.CheckName("node", name), want)
+		is(t, "name "+name, contract.CheckName("node", name), want)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -30,7 +31,7 @@ var watchEventTests = []contractTest{
 		was := g.put("k", "1")
 		w := g.watch(g.home, store.WatchQuery{Key: "k"})
 		wrote := g.transact(store.Txn{Then: []store.Step{putStep("k", "2"), incrStep("k", 1), putStep("new", "v"), deleteStep("new")}})
-		events := netEvents([]store.Change{w.next()})
+		events := netEvents([]contract.Change{w.next()})
 		want := []store.Event{{Key: "k", Value: []byte("3"), Replaced: was.Revision, Version: 3}}
 		if !slices.EqualFunc(events[wrote.Revision], want, sameEvent) {
 			g.Errorf("the events of the txn at %d come to %+v, want %+v", wrote.Revision, events, want)
@@ -126,7 +127,7 @@ func sameEvent(a, b store.Event) bool {
 
 // netEvents returns, by revision, the total effect on each key, sorted by key. The change of a
 // transaction may have an event for each step, or only for the last one.
-func netEvents(changes []store.Change) map[uint64][]store.Event {
+func netEvents(changes []contract.Change) map[uint64][]store.Event {
 	all := map[uint64][]store.Event{}
 	for _, c := range changes {
 		last := map[string]store.Event{}

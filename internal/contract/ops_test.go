@@ -1,4 +1,4 @@
-package store_test
+package contract_test
 
 import (
 	"errors"
@@ -8,13 +8,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
 // declaredOps returns the name of each constant of type Op. Go cannot list constants at run time.
 func declaredOps(t *testing.T) map[store.Op]string {
 	t.Helper()
-	file, err := parser.ParseFile(token.NewFileSet(), "command.go", nil, 0)
+	file, err := parser.ParseFile(token.NewFileSet(), "../../store/command.go", nil, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,19 +36,19 @@ func declaredOps(t *testing.T) map[store.Op]string {
 
 func TestEveryOpHasItsProperties(t *testing.T) {
 	for op, name := range declaredOps(t) {
-		changes := op.Has(store.OpAddsData) || op.Has(store.OpChangesValue) || op.Has(store.OpChangesRange)
+		changes := contract.Has(op, contract.OpAddsData) || contract.Has(op, contract.OpChangesValue) || contract.Has(op, contract.OpChangesRange)
 		switch {
 		case strings.HasPrefix(op.String(), "op("):
 			t.Errorf("%s has no row in the table of ops.go", name)
-		case op != store.Transact && !op.Has(store.OpNeedsRead) && !op.Has(store.OpNeedsWrite):
+		case op != store.Transact && !contract.Has(op, contract.OpNeedsRead) && !contract.Has(op, contract.OpNeedsWrite):
 			t.Errorf("%s needs no permission", name)
-		case changes && !op.Has(store.OpNeedsWrite):
+		case changes && !contract.Has(op, contract.OpNeedsWrite):
 			t.Errorf("%s changes data without the write permission", name)
-		case op.Has(store.OpAddsData) && !op.Has(store.OpChangesValue) && !op.Has(store.OpChangesRange):
+		case contract.Has(op, contract.OpAddsData) && !contract.Has(op, contract.OpChangesValue) && !contract.Has(op, contract.OpChangesRange):
 			t.Errorf("%s adds data, but changes no value", name)
-		case op.Has(store.OpChangesValue) && !op.Has(store.OpIsStep):
+		case contract.Has(op, contract.OpChangesValue) && !contract.Has(op, contract.OpIsStep):
 			t.Errorf("%s changes the value of a key, but is no step, so its key would not be authorized", name)
-		case op.Has(store.OpChangesRange) && op.Has(store.OpIsStep):
+		case contract.Has(op, contract.OpChangesRange) && contract.Has(op, contract.OpIsStep):
 			t.Errorf("%s changes a range, but a step has only a key", name)
 		}
 	}
@@ -55,7 +56,7 @@ func TestEveryOpHasItsProperties(t *testing.T) {
 
 func TestTxnAcceptsAndSuggestsExactlyTheSteps(t *testing.T) {
 	check := func(s store.Step) error {
-		return store.Command{Op: store.Transact, Txn: &store.Txn{Then: []store.Step{s}}}.Check()
+		return contract.CheckCommand(store.Command{Op: store.Transact, Txn: &store.Txn{Then: []store.Step{s}}})
 	}
 	suggested := " " + strings.ReplaceAll(store.AsError(check(store.Step{})).Try, ",", "") + " "
 	for op, name := range declaredOps(t) {
@@ -63,10 +64,10 @@ func TestTxnAcceptsAndSuggestsExactlyTheSteps(t *testing.T) {
 		if op == store.SetTTL {
 			step.TTL = store.MinKeyTTL
 		}
-		if err := check(step); errors.Is(err, store.Invalid) == op.Has(store.OpIsStep) {
+		if err := check(step); errors.Is(err, store.Invalid) == contract.Has(op, contract.OpIsStep) {
 			t.Errorf("%s as a step: %v", name, err)
 		}
-		if strings.Contains(suggested, " "+op.String()+" ") != op.Has(store.OpIsStep) {
+		if strings.Contains(suggested, " "+op.String()+" ") != contract.Has(op, contract.OpIsStep) {
 			t.Errorf("%s: the error for an unknown step suggests%s", name, suggested)
 		}
 	}
@@ -74,7 +75,7 @@ func TestTxnAcceptsAndSuggestsExactlyTheSteps(t *testing.T) {
 
 func TestUnknownOpHasNoProperties(t *testing.T) {
 	for _, op := range []store.Op{0, store.Op(len(declaredOps(t)) + 1), 255} {
-		if op.Has(store.OpIsStep) || op.Has(store.OpNeedsWrite) || !strings.HasPrefix(op.String(), "op(") {
+		if contract.Has(op, contract.OpIsStep) || contract.Has(op, contract.OpNeedsWrite) || !strings.HasPrefix(op.String(), "op(") {
 			t.Errorf("operation %d is %v, or has a property", op, op)
 		}
 	}

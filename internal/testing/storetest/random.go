@@ -7,12 +7,13 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
 var randomTests = []contractTest{
 	{name: "any sequence of calls is answered as the model answers it", check: func(g *group) {
-		model := &group{T: g.T, cfg: g.cfg, replicas: []store.Replica{NewModel(g.cfg.Mode, g.cfg.Policy)}}
+		model := &group{T: g.T, cfg: g.cfg, replicas: []contract.Replica{NewModel(g.cfg.Mode, g.cfg.Policy)}}
 		cases := 0
 		rapid.Check(hideDeadline{g.T}, func(t *rapid.T) {
 			cases++ // all cases use one group, each with its own keys

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -204,7 +205,7 @@ var watchTests = []contractTest{
 
 // watcher is a watch that checks the order and the keys of all its changes.
 type watcher struct {
-	store.Changes
+	contract.Changes
 	g    *group
 	q    store.WatchQuery
 	last uint64 // all changes up to this revision were returned
@@ -212,7 +213,7 @@ type watcher struct {
 
 func (g *group) watch(i int, q store.WatchQuery) *watcher {
 	g.Helper()
-	var changes store.Changes
+	var changes contract.Changes
 	err := g.retry(func(context.Context) (err error) {
 		changes, err = g.replicas[i].Watch(g.Context(), q) // the context may also end the watch
 		return err
@@ -229,7 +230,7 @@ func (g *group) watch(i int, q store.WatchQuery) *watcher {
 }
 
 // nextAny returns the next change or notice of progress.
-func (w *watcher) nextAny() store.Change {
+func (w *watcher) nextAny() contract.Change {
 	w.g.Helper()
 	ctx, cancel := w.g.withTimeout(timeLimit)
 	defer cancel()
@@ -253,7 +254,7 @@ func (w *watcher) nextAny() store.Change {
 }
 
 // next returns the next change, without notices of progress.
-func (w *watcher) next() store.Change {
+func (w *watcher) next() contract.Change {
 	w.g.Helper()
 	for began := time.Now(); time.Since(began) < timeLimit; {
 		if c := w.nextAny(); len(c.Events) > 0 {
@@ -261,12 +262,12 @@ func (w *watcher) next() store.Change {
 		}
 	}
 	w.g.Fatalf("watch %+v: no change after %d in %v", w.q, w.last, timeLimit)
-	return store.Change{}
+	return contract.Change{}
 }
 
 // nextNotice returns the first notice of progress at or after revision. There must be no change
 // before it.
-func (w *watcher) nextNotice(revision uint64) store.Change {
+func (w *watcher) nextNotice(revision uint64) contract.Change {
 	w.g.Helper()
 	for began := time.Now(); time.Since(began) < timeLimit; {
 		c := w.nextAny()
@@ -278,7 +279,7 @@ func (w *watcher) nextNotice(revision uint64) store.Change {
 		}
 	}
 	w.g.Fatalf("watch %+v: no notice of progress to %d in %v, only to %d", w.q, revision, timeLimit, w.last)
-	return store.Change{}
+	return contract.Change{}
 }
 
 // wantNothing checks that there are no further changes up to revision.
@@ -309,7 +310,7 @@ func revisionsOf(results []store.Result) []uint64 {
 	return revisions
 }
 
-func eventKeys(c store.Change) map[string]bool {
+func eventKeys(c contract.Change) map[string]bool {
 	keys := map[string]bool{}
 	for _, e := range c.Events {
 		keys[e.Key] = true

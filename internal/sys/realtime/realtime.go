@@ -1,4 +1,5 @@
-package store
+// Package realtime measures time so that a suspended machine or a clock that was set back never makes it too short.
+package realtime
 
 import (
 	"math"

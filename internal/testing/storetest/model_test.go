@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
@@ -25,7 +26,7 @@ var kinds = []struct {
 func TestModel(t *testing.T) {
 	for _, kind := range kinds {
 		t.Run(kind.name, func(t *testing.T) {
-			Run(t, Config{Mode: kind.mode, Policy: kind.policy, In: linktest.Bubble, Open: func(t *testing.T) []store.Replica {
+			Run(t, Config{Mode: kind.mode, Policy: kind.policy, In: linktest.Bubble, Open: func(t *testing.T) []contract.Replica {
 				return runReplicas(t, NewModel(kind.mode, kind.policy))
 			}})
 		})
@@ -37,7 +38,7 @@ func TestModelWithThreeNodes(t *testing.T) {
 	linktest.Large(t)
 	for _, kind := range kinds {
 		t.Run(kind.name, func(t *testing.T) {
-			Run(t, Config{Mode: kind.mode, Policy: kind.policy, In: linktest.Bubble, Depose: depose, Open: func(t *testing.T) []store.Replica {
+			Run(t, Config{Mode: kind.mode, Policy: kind.policy, In: linktest.Bubble, Depose: depose, Open: func(t *testing.T) []contract.Replica {
 				one, leader := NewModel(kind.mode, kind.policy), new(atomic.Int32)
 				return runReplicas(t, sharedNode{one, 0, leader}, sharedNode{one, 1, leader}, sharedNode{one, 2, leader})
 			}})
@@ -49,17 +50,17 @@ var nodeNames = []string{"n1", "n2", "n3"}
 
 // sharedNode is one of several nodes that share a model. On cp only the leader accepts writes.
 type sharedNode struct {
-	store.Replica
+	contract.Replica
 	n      int32
 	leader *atomic.Int32
 }
 
-func depose(_ *testing.T, leader store.Replica) {
+func depose(_ *testing.T, leader contract.Replica) {
 	d := leader.(sharedNode)
 	d.leader.Store((d.n + 1) % int32(len(nodeNames)))
 }
 
-func (d sharedNode) Status() store.Status {
+func (d sharedNode) Status() contract.Status {
 	s := d.Replica.Status()
 	s.Node, s.Members = nodeNames[d.n], nodeNames
 	if s.Mode == store.CP {
@@ -85,7 +86,7 @@ func (d sharedNode) Write(ctx context.Context, c store.Command) (store.Result, e
 }
 
 // runReplicas runs replicas until the test ends.
-func runReplicas(t *testing.T, replicas ...store.Replica) []store.Replica {
+func runReplicas(t *testing.T, replicas ...contract.Replica) []contract.Replica {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, len(replicas))
 	for _, r := range replicas {

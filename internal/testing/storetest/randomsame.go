@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -118,7 +119,7 @@ func (d *comparison) sameChanges(theirs, ours *watcher) {
 // changesToMark returns the events of a watch up to the last write, by revision. expired has the
 // events of expired keys, sorted by key and replaced revision.
 func (d *comparison) changesToMark(w *watcher) (byRevision map[uint64][]store.Event, expired []store.Event) {
-	var changes []store.Change
+	var changes []contract.Change
 	for marked := false; !marked; {
 		c := w.next()
 		marked = slices.ContainsFunc(c.Events, func(e store.Event) bool { return e.Key == d.prefix+"mark" })

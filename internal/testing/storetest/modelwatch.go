@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -14,8 +15,8 @@ import (
 const progressInterval = time.Second
 
 // Watch returns the changes of the group. The model keeps all of them.
-func (m *model) Watch(ctx context.Context, q store.WatchQuery) (store.Changes, error) {
-	if err := q.Check(); err != nil {
+func (m *model) Watch(ctx context.Context, q store.WatchQuery) (contract.Changes, error) {
+	if err := contract.CheckWatch(q); err != nil {
 		return nil, err
 	}
 	if m.mode == store.AP {
@@ -39,7 +40,7 @@ func (m *model) Watch(ctx context.Context, q store.WatchQuery) (store.Changes, e
 }
 
 // watchAP starts at the present, at the first write, or after an entry.
-func (m *model) watchAP(ctx context.Context, q store.WatchQuery) (store.Changes, error) {
+func (m *model) watchAP(ctx context.Context, q store.WatchQuery) (contract.Changes, error) {
 	if q.From > 1 {
 		return nil, refusal(store.Invalid, "an ap keyspace has no revisions", "the entry of a change")
 	}
@@ -71,7 +72,7 @@ type changes struct {
 
 func (c *changes) Close() {}
 
-func (c *changes) Next(ctx context.Context) (store.Change, error) {
+func (c *changes) Next(ctx context.Context) (contract.Change, error) {
 	quiet := time.NewTimer(progressInterval)
 	defer quiet.Stop()
 	for {
@@ -84,14 +85,14 @@ func (c *changes) Next(ctx context.Context) (store.Change, error) {
 		case <-quiet.C:
 			return change, nil
 		case <-ctx.Done():
-			return store.Change{}, store.Expired(ctx, "a change")
+			return contract.Change{}, contract.Expired(ctx, "a change")
 		}
 	}
 }
 
 // nextMatching returns the next change that the watch asks for. If there is none, it returns a
 // notice of progress, and a channel that is closed after the next write.
-func (c *changes) nextMatching() (store.Change, <-chan struct{}) {
+func (c *changes) nextMatching() (contract.Change, <-chan struct{}) {
 	c.m.lock()
 	defer c.m.mu.Unlock()
 	for ; c.next <= c.m.state.number; c.next++ {
@@ -102,7 +103,7 @@ func (c *changes) nextMatching() (store.Change, <-chan struct{}) {
 			return change, nil
 		}
 	}
-	return store.Change{Revision: c.next - 1, Entry: entry(c.next - 1)}, c.m.changed.Next()
+	return contract.Change{Revision: c.next - 1, Entry: entry(c.next - 1)}, c.m.changed.Next()
 }
 
 // eventsAP returns the event of one write, or none if the write changed nothing.

@@ -1,4 +1,4 @@
-// Package storetest checks that implementations of store.Replica keep the contract of package
+// Package storetest checks that implementations of contract.Replica keep the contract of package
 // store. It runs the same tests on both engines and on a simple model that keeps its data in a map.
 //
 // Each test runs on its own group, and its name states a promise of the contract. The tests use
@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
@@ -23,11 +24,11 @@ type Config struct {
 
 	// Open starts a new group and returns its replicas, each on its own node. They are stopped by
 	// t.Cleanup. A test may open several groups.
-	Open func(t *testing.T) []store.Replica
+	Open func(t *testing.T) []contract.Replica
 
 	// Depose makes a cp group of at least three replicas elect another leader. It may return before
 	// the election has ended. If it is nil, the tests that need it are skipped.
-	Depose func(t *testing.T, leader store.Replica)
+	Depose func(t *testing.T, leader contract.Replica)
 
 	// In runs each test. It may be linktest.Bubble, for virtual time. nil means real time.
 	In func(t *testing.T, test func(t *testing.T))
@@ -75,7 +76,7 @@ func Run(t *testing.T, cfg Config) {
 type group struct {
 	*testing.T
 	cfg      Config
-	replicas []store.Replica
+	replicas []contract.Replica
 	home     int // the replica that writes are sent to: on cp the last known leader
 }
 
@@ -137,7 +138,7 @@ func (g *group) readAt(i int, q store.Query) (page store.Page, err error) {
 // replicaOf returns the index of the replica on the named node. If there is none, it returns the
 // one after the home replica.
 func (g *group) replicaOf(leader string) int {
-	named := slices.IndexFunc(g.replicas, func(r store.Replica) bool { return r.Status().Node == leader })
+	named := slices.IndexFunc(g.replicas, func(r contract.Replica) bool { return r.Status().Node == leader })
 	if named >= 0 {
 		return named
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
@@ -23,7 +24,7 @@ type view struct {
 }
 
 func (m *model) Read(ctx context.Context, q store.Query) (store.Page, error) {
-	if err := q.Check(); err != nil {
+	if err := contract.CheckQuery(q); err != nil {
 		return store.Page{}, err
 	}
 	level := q.Level.Or(m.mode)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
@@ -28,7 +29,7 @@ type model struct {
 	mu       sync.Mutex
 	state    *state
 	sessions map[uint64]*session // cp: by ID; ap: by the number that the client chose
-	history  []store.Change      // the changes of each write, from number 1 on
+	history  []contract.Change   // the changes of each write, from number 1 on
 	views    map[uint64]view     // for the next pages of scans, by number
 	lastView uint64              // number of the last view
 	changed  wake.Broadcast      // at every write
@@ -78,7 +79,7 @@ type answer struct {
 
 // NewModel returns the only replica of a new group, in memory. It serves calls at once. Run expires
 // leases and values even if there are no calls.
-func NewModel(mode store.Mode, policy store.Policy) store.Replica {
+func NewModel(mode store.Mode, policy store.Policy) contract.Replica {
 	return &model{
 		mode:     mode,
 		policy:   policy,
@@ -106,10 +107,10 @@ func (m *model) Run(ctx context.Context) error {
 	}
 }
 
-func (m *model) Status() store.Status {
+func (m *model) Status() contract.Status {
 	m.lock()
 	defer m.mu.Unlock()
-	s := store.Status{Mode: m.mode, Node: modelNode, Role: m.role(), Revision: m.state.number, Members: []string{modelNode}, Ready: true}
+	s := contract.Status{Mode: m.mode, Node: modelNode, Role: m.role(), Revision: m.state.number, Members: []string{modelNode}, Ready: true}
 	if m.mode == store.CP {
 		s.Leader, s.Term, s.Applied = modelNode, 1, m.state.number
 	} else {
@@ -139,7 +140,7 @@ func (m *model) proof(level store.Level) store.Proof {
 }
 
 func (m *model) Write(ctx context.Context, c store.Command) (store.Result, error) {
-	if err := c.Check(); err != nil {
+	if err := contract.CheckCommand(c); err != nil {
 		return store.Result{}, err
 	}
 	if c.Field != "" && (m.mode == store.CP || !m.policy.Fields()) {
@@ -236,9 +237,9 @@ func (m *model) commit(s *state, expired bool) {
 		did = m.eventsAP
 	}
 	for uint64(len(m.history)) < s.number-1 { // revisions that only name leases
-		m.history = append(m.history, store.Change{})
+		m.history = append(m.history, contract.Change{})
 	}
-	m.history = append(m.history, store.Change{Revision: s.number, Events: did(m.state, s, expired), Entry: entry(s.number), Deps: s.deps.Encode()})
+	m.history = append(m.history, contract.Change{Revision: s.number, Events: did(m.state, s, expired), Entry: entry(s.number), Deps: s.deps.Encode()})
 	m.state = s
 	m.changed.All()
 }
