@@ -9,7 +9,7 @@ require (
 	github.com/cespare/xxhash/v2 v2.3.0
 	github.com/cockroachdb/pebble/v2 v2.1.7
 	github.com/coreos/go-systemd/v22 v22.8.0
-	github.com/failsafe-go/failsafe-go v0.9.8
+	github.com/failsafe-go/failsafe-go v0.9.10
 	github.com/getkin/kin-openapi v0.154.0
 	github.com/go-logr/stdr v1.2.2
 	github.com/go-redsync/redsync/v4 v4.18.1
