@@ -13,6 +13,10 @@ type Version uint32
 // First is the version of the releases 0.1.0 and 0.2.0. It allows no Feature.
 const First Version = 1
 
+// Oldest is the oldest version at which this release runs. A data directory that does not use it yet is
+// raised to Newest when its node starts.
+const Oldest Version = 6
+
 // Newest is the newest version that this release knows. New clusters have it.
 var Newest = table[len(table)-1].since
 

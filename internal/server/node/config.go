@@ -44,8 +44,8 @@ type Config struct {
 	// Trial states that the directory is a copy that is being tried out. The node connects only with other such
 	// nodes, and finds them through Join.
 	Trial bool
-	// OldFormat makes a cluster that this node starts begin at the first cluster version. It is for tests of
-	// the upgrade.
+	// OldFormat makes a cluster that this node starts begin at clusterversion.Oldest instead of Newest. It is for
+	// tests of the upgrade.
 	OldFormat bool
 	// Expect is how many nodes the cluster must have had before this one counts as ready. Nodes
 	// that were removed since count.

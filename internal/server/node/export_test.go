@@ -10,7 +10,6 @@ import (
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
-	"github.com/dialkv/dialkv/store"
 )
 
 // StepGossipKeys records the next step of a rotation without asking whether all nodes use the keys of
@@ -44,14 +43,4 @@ func (n *Node) RaiseStep(t *testing.T, s clusterversion.Step) {
 	if err := n.catalog.RaiseStep(t.Context(), s); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// CatalogHas reports whether the catalog's majority has a record.
-func (n *Node) CatalogHas(t *testing.T, key string) bool {
-	t.Helper()
-	page, err := n.replicas.System().Read(t.Context(), store.Query{Key: key, Level: store.Strong})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return len(page.Items) > 0
 }

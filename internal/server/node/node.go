@@ -98,6 +98,7 @@ func Open(cfg Config) (*Node, error) {
 	if n.engine, id, err = n.openDirectory(); err != nil {
 		return nil, errors.Join(err, n.endpoint.Close(), n.frontends.Close())
 	}
+	n.version = clusterversion.NewLocal(clusterversion.Oldest)
 	n.member = join.New(join.Config{
 		Node: cfg.Node, Zone: cfg.Zone, Data: cfg.Data, Seeds: cfg.Join, NewCluster: cfg.NewCluster, DialSeed: n.cfg.Network.DialSeed,
 		AdminAddr: n.AdminAddr, Engine: n.engine, Identity: id, Endpoint: n.endpoint, Certs: n.certs, Book: n.book, Clock: n.cfg.Clock, Logger: cfg.Logger,
@@ -113,12 +114,11 @@ func (n *Node) openDirectory() (*engine.Engine, datadir.Identity, error) {
 	if cfg.AllowFaults {
 		fs = n.faults.Disk(cmp.Or(fs, engine.Volatile(cfg.Data)))
 	}
-	n.version = clusterversion.NewLocal(clusterversion.First)
 	answered := func() {}
 	defer func() { answered() }()
 	e, id, err := datadir.Open(engine.Config{
 		Dir: cfg.Data, FS: fs, MemTable: cfg.Storage.MemTable, Cache: cfg.Storage.Cache,
-		Version: n.version, CheckCaches: cfg.Storage.CheckCaches,
+		CheckCaches: cfg.Storage.CheckCaches,
 		OpenFiles: link.MaxFiles() / 16 * 3, // see link.NewClientBudget
 		OnFull: func(err error) {
 			if cfg.Storage.FS == nil {

@@ -72,7 +72,7 @@ func Recover(dir string, fsys vfs.FS, clock func() time.Time) (Stock, error) {
 
 // acceptOldCopy lets a node start on an old copy again. All of its cp groups must have been forced or discarded.
 func acceptOldCopy(dir string, fsys vfs.FS, now time.Time) error {
-	e, _, err := datadir.OpenAny(engine.Config{Dir: dir, FS: fsys, Version: clusterversion.NewLocal(clusterversion.First)})
+	e, _, err := datadir.OpenAny(engine.Config{Dir: dir, FS: fsys})
 	if err != nil {
 		return err
 	}
@@ -84,13 +84,14 @@ func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s 
 	if file, _ := datadir.ReadIdentity(fsys, dir); file.Cluster == "" && !cp.HasFiles(fsys, dir) { // OpenAny reports errors
 		return Stock{}, &store.Error{Code: store.Invalid, Msg: dir + " is not the directory of a node that belongs to a cluster", Try: "the --data directory of a node"}
 	}
-	version := clusterversion.NewLocal(clusterversion.First)
-	e, id, err := datadir.OpenAny(engine.Config{Dir: dir, FS: fsys, Version: version})
+	e, id, err := datadir.OpenAny(engine.Config{Dir: dir, FS: fsys})
 	if err != nil {
 		return Stock{}, err
 	}
 	defer func() { err = errors.Join(err, e.Close()) }()
 	s = Stock{Node: id.Node, Cluster: id.Cluster, oldCopy: id.Lacks != 0}
+	id.RaiseOutdated() // datadir.RenewIdentity saves this before the first change
+	version := clusterversion.NewLocal(id.Step().Version())
 	groups, err := datadir.OpenGroups(e).List()
 	if err != nil {
 		return Stock{}, err

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -115,41 +116,28 @@ func (c *upgrading) expect(want clusterversion.Step, names ...string) {
 	}
 }
 
-// reach takes all steps up to the given one.
-func (c *upgrading) reach(step clusterversion.Step) {
-	c.t.Helper()
-	for s := first; s <= step; s++ {
-		c.nodes["n1"].RaiseStep(c.t, s)
-		time.Sleep(time.Second)
-	}
-}
-
 // joinAs asks n1 to admit the node "earlier", which never runs. Its release knows the given version.
 func (c *upgrading) joinAs(newest clusterversion.Version) error {
-	r := &kvpb.JoinRequest{Node: &kvpb.Node{Name: "earlier", Addr: "earlier", Disk: 1}, Rights: true}
-	if newest > 1 {
-		r.NewestFormat = kvpb.Format_FORMAT_NEW
-	}
-	if newest > 2 {
-		r.NewestVersion = uint32(newest)
-	}
+	r := &kvpb.JoinRequest{Node: &kvpb.Node{Name: "earlier", Addr: "earlier", Disk: 1}, NewestVersion: uint32(newest), Rights: true}
 	_, err := c.nodes["n1"].Admin().Join(c.t.Context(), r)
 	return err
 }
 
-// eachUpgrade runs a test for each version after the first. Its cluster has the version before.
-func eachUpgrade(t *testing.T, test func(t *testing.T, c *upgrading, to clusterversion.Version)) {
-	for to := clusterversion.First + 1; to <= clusterversion.Newest; to++ {
-		t.Run(fmt.Sprint("to version ", to), func(t *testing.T) {
-			withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
-				c.reach((to - 1).Step())
-				test(t, c, to)
-			})
-		})
+// setStep rewrites the step in the directory of a stopped node.
+func (c *upgrading) setStep(name string, step clusterversion.Step) {
+	c.t.Helper()
+	e, id, err := datadir.OpenAny(engine.Config{Dir: "/" + name, FS: c.disks[name], MemTable: 256 << 10})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	id.Version, id.Upgraded = clusterversion.First, false
+	id.RaiseStep(step)
+	if err := errors.Join(id.Save(e), e.Close()); err != nil {
+		c.t.Fatal(err)
 	}
 }
 
-var first, newest = clusterversion.First.Step(), clusterversion.Newest.Step()
+var oldest, newest = clusterversion.Oldest.Step(), clusterversion.Newest.Step()
 
 var threeNodes = []string{"n1", "n2", "n3"}
 
@@ -191,7 +179,7 @@ func TestOldClusterKeepsItsVersionUntilTheUpgradeIsFinished(t *testing.T) {
 		if resp := c.finish(true); resp.Finished || resp.Format != kvpb.Format_FORMAT_OLD {
 			t.Errorf("a dry run returns %v", resp)
 		}
-		c.expect(first, "n1", "n2", "n3", "n4")
+		c.expect(oldest, "n1", "n2", "n3", "n4")
 
 		for range 2 {
 			if resp := c.finish(false); !resp.Finished {
@@ -211,7 +199,7 @@ func TestUpgradeChangesNothingWhileANodeIsAway(t *testing.T) {
 		if resp := c.finish(false); resp.Format != kvpb.Format_FORMAT_OLD || resp.Nodes[2].Answers {
 			t.Errorf("got %v, want the old format and no answer of n3", resp)
 		}
-		c.expect(first, threeNodes...)
+		c.expect(oldest, threeNodes...)
 		if _, err := c.nodes["n1"].Admin().RemoveNode(t.Context(), &kvpb.RemoveNodeRequest{Node: "n3", Dead: true}); err != nil {
 			t.Fatal(err)
 		}
@@ -223,16 +211,15 @@ func TestUpgradeChangesNothingWhileANodeIsAway(t *testing.T) {
 
 // n3 ends between the check and the first step. It could come back with an earlier release.
 func TestNoNodeUsesAVersionBeforeAllArePrepared(t *testing.T) {
-	linktest.Large(t)
-	eachUpgrade(t, func(t *testing.T, c *upgrading, to clusterversion.Version) {
-		prepared := to.Step() - 1
+	withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
+		prepared := newest - 1
 		c.crash("n3")
 		time.Sleep(3 * time.Second)
 		c.nodes["n1"].RaiseStep(t, prepared)
-		if resp := c.finish(false); resp.Finished || resp.ClusterVersion != uint32(to-1) {
+		if resp := c.finish(false); resp.Finished || resp.ClusterVersion != uint32(clusterversion.Oldest) {
 			t.Errorf("without n3: %v", resp)
 		}
-		refused(t, c.joinAs(to-1), store.Denied, "earlier release")
+		refused(t, c.joinAs(clusterversion.Oldest), store.Denied, "earlier release")
 		c.crash("n2")
 		c.start("n2")
 		c.start("n4")
@@ -248,36 +235,37 @@ func TestNoNodeUsesAVersionBeforeAllArePrepared(t *testing.T) {
 }
 
 func TestUpgradeWaitsForAnEarlierReleaseThatHasJustJoined(t *testing.T) {
-	eachUpgrade(t, func(t *testing.T, c *upgrading, to clusterversion.Version) {
-		if err := c.joinAs(to - 1); err != nil {
+	withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
+		if err := c.joinAs(clusterversion.Oldest); err != nil {
 			t.Fatal(err)
 		}
-		c.nodes["n1"].RaiseStep(t, to.Step()-1)
+		c.nodes["n1"].RaiseStep(t, newest-1)
 		if resp := c.finish(false); resp.Finished {
 			t.Errorf("got %v, want it to wait", resp)
 		}
-		c.expect(to.Step()-1, threeNodes...)
+		c.expect(newest-1, threeNodes...)
 	})
 }
 
 func TestNodeThatMissedTheLastStepTakesItByItself(t *testing.T) {
-	eachUpgrade(t, func(t *testing.T, c *upgrading, to clusterversion.Version) {
-		c.reach(to.Step() - 1)
+	withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
+		c.nodes["n1"].RaiseStep(t, newest-1)
+		time.Sleep(time.Second)
 		c.crash("n3")
 		time.Sleep(3 * time.Second)
-		c.nodes["n1"].RaiseStep(t, to.Step())
-		c.expect(to.Step()-1, "n3")
+		c.nodes["n1"].RaiseStep(t, newest)
+		c.expect(newest-1, "n3")
 		c.start("n3")
 		time.Sleep(time.Second)
-		c.expect(to.Step(), threeNodes...)
+		c.expect(newest, threeNodes...)
 	})
 }
 
-// Released callers of FinishUpgrade ask for confirmation if the format is old, and wait until it is new.
+// Callers of FinishUpgrade ask for confirmation if the format is old, and wait until it is new.
 func TestFormatTellsTheProgressToTheNewestVersion(t *testing.T) {
 	withUpgrading(t, true, []string{"n1"}, func(t *testing.T, c *upgrading) {
 		last := map[clusterversion.Step]kvpb.Format{newest - 1: kvpb.Format_FORMAT_PREPARED, newest: kvpb.Format_FORMAT_NEW}
-		for step := first; step <= newest; step++ {
+		for step := oldest; step <= newest; step++ {
 			c.nodes["n1"].RaiseStep(t, step)
 			resp, want := c.finish(true), cmp.Or(last[step], kvpb.Format_FORMAT_OLD)
 			if resp.Format != want || resp.Nodes[0].Format != want || resp.Finished != (step == newest) {
@@ -287,18 +275,45 @@ func TestFormatTellsTheProgressToTheNewestVersion(t *testing.T) {
 	})
 }
 
-// Nodes of release 0.3.0 use the floor if all nodes have a record.
-func TestFloorReaderRecordsExistOnlyAtVersionTwo(t *testing.T) {
-	withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
-		for step := first; step <= newest; step++ {
-			c.reach(step)
+// n3 never returns. The step of n2 is that of a node that has finished an upgrade which n1 has not.
+func TestOutdatedDirectoryIsRaisedAndTheClusterFollows(t *testing.T) {
+	for _, steps := range [][2]clusterversion.Step{{1, 1}, {oldest - 2, oldest - 1}, {oldest - 1, oldest}} {
+		withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
 			for _, name := range threeNodes {
-				if found := c.nodes["n1"].CatalogHas(t, "floor-reader/"+name); found != (step.Version() == 2) {
-					t.Errorf("step %d: the record of %s exists: %v", step, name, found)
-				}
+				c.crash(name)
 			}
-		}
-	})
+			for i, name := range threeNodes[:2] {
+				c.setStep(name, steps[i])
+			}
+			c.nodes["n1"], c.stops["n1"] = run(t, c.config("n1"))
+			time.Sleep(5 * time.Second)
+			c.expect(newest, "n1")
+			c.start("n2")
+			if resp := c.finish(true); resp.Format != kvpb.Format_FORMAT_NEW {
+				t.Errorf("from the steps %v, the catalog has %v", steps, resp)
+			}
+			c.expect(newest, "n1", "n2")
+		})
+	}
+}
+
+func TestRecoveryRaisesOnlyAnOutdatedDirectory(t *testing.T) {
+	for step, want := range map[clusterversion.Step]clusterversion.Step{1: newest, oldest - 1: newest, oldest: oldest} {
+		withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
+			for _, name := range threeNodes {
+				c.crash(name)
+			}
+			c.setStep("n1", step)
+			if _, err := node.Inspect("/n1", c.disks["n1"]); err != nil {
+				t.Fatal(err)
+			}
+			c.expect(step, "n1")
+			if _, err := node.Recover("/n1", c.disks["n1"], time.Now); err != nil {
+				t.Fatal(err)
+			}
+			c.expect(want, "n1")
+		})
+	}
 }
 
 func TestRecoveredClusterKeepsItsVersion(t *testing.T) {
@@ -333,20 +348,6 @@ func TestDirectoryOfALaterReleaseIsRefusedAndNotTouched(t *testing.T) {
 		refused(t, err, store.Corrupt, fmt.Sprint("version ", clusterversion.Newest+1))
 		if names, err := cfg.Storage.FS.List("/"); err != nil || len(names) != 1 {
 			t.Errorf("the directory has %q, %v", names, err)
-		}
-	})
-}
-
-func TestManyGroupsNeedAFinishedUpgrade(t *testing.T) {
-	withUpgrading(t, true, []string{"n1"}, func(t *testing.T, c *upgrading) {
-		create := func() error {
-			_, err := c.nodes["n1"].Admin().CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "wide", Mode: "ap", Groups: 17})
-			return err
-		}
-		refused(t, create(), store.Unsupported, "version 2 is needed for more than 16 groups")
-		c.finish(false)
-		if err := create(); err != nil {
-			t.Error(err)
 		}
 	})
 }

@@ -18,8 +18,8 @@ import (
 )
 
 // OldFormatVariable is the environment variable that sets node.Config.OldFormat in checks of the upgrade. It
-// needs --allow-faults. Earlier releases ignore it, whereas they would refuse a flag.
-const OldFormatVariable = "KV_TEST_OLD_FORMAT"
+// needs --allow-faults. Nodes of 0.9.0 ignore it, whereas they would refuse a flag.
+const OldFormatVariable = "KV_TEST_OLDEST_VERSION"
 
 // Run runs the node that args and the environment describe, until ctx ends. It prints the line
 // "ready" to stdout once the node serves, and logs to stderr. It also notifies systemd, if that has

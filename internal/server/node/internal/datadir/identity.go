@@ -72,6 +72,19 @@ func (id *Identity) RaiseStep(s clusterversion.Step) {
 	}
 }
 
+// Outdated reports whether the directory belongs to a cluster, and has a version at which this release cannot run.
+func (id Identity) Outdated() bool {
+	return id.Cluster != "" && id.Step() < clusterversion.Oldest.Step()
+}
+
+// RaiseOutdated gives an outdated directory the newest version. No node can wait for the others to do so: if one
+// never returns, only a running cluster can mark it dead. The caller must save the identity before a group is changed.
+func (id *Identity) RaiseOutdated() {
+	if id.Outdated() {
+		id.RaiseStep(clusterversion.Newest.Step())
+	}
+}
+
 // BeginStart gives the identity the date of a new start, and records the gap before it. The caller must save it.
 func (id *Identity) BeginStart(now time.Time) {
 	gap := link.Gap{After: id.Start, Before: StartAfter(id.Start, now)}
@@ -85,9 +98,11 @@ func StartAfter(last uint64, now time.Time) uint64 {
 }
 
 // RenewIdentity writes a new date to a directory that is used again on purpose, so that other nodes do not
-// take it for an old copy. It does not change a rejected directory: see AcceptOldCopy.
+// take it for an old copy. A rejected directory keeps its date: see AcceptOldCopy. RenewIdentity also raises an
+// outdated directory, because its groups are about to be changed.
 func RenewIdentity(e *engine.Engine, now time.Time) error {
 	return update(e, func(id *Identity) {
+		id.RaiseOutdated()
 		if id.Lacks == 0 {
 			id.renew(now)
 		}

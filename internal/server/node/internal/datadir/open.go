@@ -18,7 +18,7 @@ import (
 
 // Open opens the data directory of a node, and decides whether the node may run on it: a node that has lost
 // anything that it acknowledged must not. The table in the node's DESIGN.md lists the cases. A new directory
-// gets an identity without a cluster, which Open does not save. Open raises cfg.Version to that of the directory.
+// gets an identity without a cluster, which Open does not save.
 //
 // It returns Corrupt for a directory that has lost data or is of a later release, and Invalid for the directory
 // of another node. The caller must check Identity.Rejection.
@@ -48,7 +48,6 @@ func OpenAny(cfg engine.Config) (*engine.Engine, Identity, error) {
 	if errors.Is(err, store.Corrupt) {
 		return nil, Identity{}, err
 	}
-	cfg.Version.Raise(file.Step().Version())
 	cfg.MustExist = file.Cluster != "" || errors.Is(err, engine.ErrCorrupt) || cp.HasFiles(disk, cfg.Dir)
 	e, err := engine.Open(cfg)
 	if err != nil {
@@ -61,7 +60,6 @@ func OpenAny(cfg engine.Config) (*engine.Engine, Identity, error) {
 	if err != nil {
 		return nil, Identity{}, errors.Join(err, e.Close())
 	}
-	cfg.Version.Raise(id.Step().Version())
 	return e, id, nil
 }
 

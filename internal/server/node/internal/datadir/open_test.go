@@ -21,7 +21,7 @@ const identityPath = "data/" + identityFile
 
 // start opens the directory of n1, dates it as a start does, and closes it.
 func start(disk vfs.FS) (Identity, error) {
-	e, id, err := Open(engine.Config{Dir: "data", FS: disk, MemTable: 64 << 10, Version: clusterversion.NewLocal(clusterversion.First)}, "n1")
+	e, id, err := Open(engine.Config{Dir: "data", FS: disk, MemTable: 64 << 10}, "n1")
 	if err != nil {
 		return id, err
 	}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -65,6 +66,11 @@ func (m *Member) announceMember(ctx context.Context) error {
 	known := slices.Collect(maps.Keys(met))
 	if err := m.contact(ctx, known, verdictGrace, m.cfg.Endpoint.Ask); err != nil {
 		return err
+	}
+	if m.id.Outdated() {
+		m.cfg.Logger.Warn("the data directory has an old cluster version and is raised; older releases will refuse it",
+			"node", m.cfg.Node, "from", m.id.Step().Version(), "to", clusterversion.Newest)
+		m.id.RaiseOutdated()
 	}
 	if err := m.save(m.id); err != nil {
 		return err
@@ -173,16 +179,12 @@ func (m *Member) contact(ctx context.Context, nodes []string, grace time.Duratio
 // refuse it, and it ends when a node connects that has not joined through it.
 
 // newCluster returns the ID for the cluster that this node starts: that of its certificate, or a
-// random one. An earlier cluster may have had the ID of the certificate, so the time becomes the epoch,
-// unless nodes of earlier releases may join: they know only the first epoch.
+// random one. An earlier cluster may have had the ID of the certificate, so the time becomes the epoch.
 func (m *Member) newCluster() string {
 	if m.cfg.Certs == nil || m.cfg.Certs.Cluster() == "" {
 		return certs.NewCluster()
 	}
-	m.id.Certified = true
-	if !m.cfg.OldFormat {
-		m.id.Epoch = uint64(m.cfg.Clock().UnixMilli())
-	}
+	m.id.Certified, m.id.Epoch = true, uint64(m.cfg.Clock().UnixMilli())
 	return m.cfg.Certs.Cluster()
 }
 

@@ -41,7 +41,7 @@ type Config struct {
 	NewCluster bool
 	// Trial isolates the node from all nodes without it: see trial.go.
 	Trial bool
-	// OldFormat makes a cluster that this node starts begin at the first cluster version.
+	// OldFormat makes a cluster that this node starts begin at clusterversion.Oldest.
 	OldFormat bool
 	DialSeed  func(ctx context.Context, addr string) (net.Conn, error)
 	AdminAddr func() string
@@ -146,9 +146,11 @@ func (m *Member) Enter(ctx context.Context) (*kvpb.GossipKeys, error) {
 				"node", m.cfg.Node, "data", m.cfg.Data, "intended", "--new-cluster or --join")
 		}
 		m.id.Cluster, m.id.Founder = m.newCluster(), true
-		if !m.cfg.OldFormat {
-			m.id.RaiseStep(clusterversion.Newest.Step())
+		version := clusterversion.Newest
+		if m.cfg.OldFormat {
+			version = clusterversion.Oldest
 		}
+		m.id.RaiseStep(version.Step())
 	}
 	return nil, m.announceMember(ctx)
 }
@@ -225,8 +227,8 @@ func (m *Member) isRecorded(c *catalog.Catalog) bool {
 // record writes the node's record through the catalog's majority, until it succeeds. The first node
 // of a cluster creates its own record in this way.
 //
-// It also records the step of the directory. That is ahead of the catalog only in a new cluster, and
-// after a recovery from a replica of the catalog that had missed the upgrade.
+// It also records the step of the directory. That is ahead of the catalog only in a new cluster, after
+// an outdated directory was raised, and after a recovery from a replica of the catalog that had missed the upgrade.
 func (m *Member) record(ctx context.Context, c *catalog.Catalog) error {
 	for {
 		try, cancel := context.WithTimeout(ctx, joinTimeout)

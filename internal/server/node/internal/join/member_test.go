@@ -19,8 +19,8 @@ import (
 func TestEmptyDirectoryStartsAClusterAndKeepsIt(t *testing.T) {
 	disk := vfs.NewMem()
 	enter := func(name string) (*Member, error) {
-		version := clusterversion.NewLocal(clusterversion.First)
-		e, id, err := datadir.Open(engine.Config{Dir: "data", FS: disk, Version: version}, name)
+		version := clusterversion.NewLocal(clusterversion.Oldest)
+		e, id, err := datadir.Open(engine.Config{Dir: "data", FS: disk}, name)
 		if err != nil {
 			return nil, err
 		}
