@@ -40,6 +40,7 @@ func (a *Account) Fetch(ctx context.Context, r Read) (taken int64, ok bool) {
 	}
 	// A first page that is dropped leaves a view at the replica, and a last one gives up its view.
 	if r.Continues || (r.Page && a.hasWaiters()) {
+		defer a.countWaiting()()
 		return a.fetchInTurn(ctx, r, pageBytes)
 	}
 	need, held, complete := a.run(r, 0)
@@ -52,6 +53,7 @@ func (a *Account) Fetch(ctx context.Context, r Read) (taken int64, ok bool) {
 		return need, true
 	}
 	r.Drop()
+	defer a.countWaiting()()
 	return a.fetchInTurn(ctx, r, need)
 }
 

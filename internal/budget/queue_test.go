@@ -66,6 +66,31 @@ func TestReadWaitsWithoutHoldingMemory(t *testing.T) {
 	})
 }
 
+func TestCrowdPausesOnlyConnectionsWithSeveralWaitingReads(t *testing.T) {
+	run(t, func(n *node) {
+		n.fillForReads()
+		ctx, cancel := context.WithCancel(n.t.Context())
+		waitingReads := func(count int) *budget.Account {
+			a := n.Open(nil)
+			for range count {
+				startFetch(ctx, a, mib)
+			}
+			return a
+		}
+		many, several := waitingReads(57), waitingReads(4)
+		if many.Crowded() != nil {
+			n.t.Error("61 waiting reads are a crowd")
+		}
+		few := waitingReads(3)
+		resume := several.Crowded()
+		if resume == nil || few.Crowded() != nil {
+			n.t.Fatal("of 64 waiting reads, 4 should pause their connection, and 3 should not")
+		}
+		cancel()
+		<-resume
+	})
+}
+
 func TestPagesThatHoldAViewAreReadOnce(t *testing.T) {
 	run(t, func(n *node) {
 		ctx, holders, a := n.t.Context(), n.fillForReads(), n.Open(nil)

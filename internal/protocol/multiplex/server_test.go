@@ -4,10 +4,13 @@ import (
 	"context"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 	"weak"
 
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
 )
@@ -26,14 +29,16 @@ func (f serveFunc) Serve(r *Incoming) protocol.Sealed {
 
 // onServer runs a test with a server in virtual time. The test must receive all answers.
 func onServer(t *testing.T, serve serveFunc, test func(t *testing.T, w *wire)) {
-	linktest.Bubble(t, func(t *testing.T) {
-		w := newWire()
-		var running sync.WaitGroup
-		running.Go(func() { _ = Serve(t.Context(), w, serve, 64, nil) })
-		test(t, w)
-		close(w.broken)
-		running.Wait()
-	})
+	linktest.Bubble(t, func(t *testing.T) { withServer(t, serve, nil, test) })
+}
+
+func withServer(t *testing.T, serve serveFunc, account *budget.Account, test func(t *testing.T, w *wire)) {
+	w := newWire()
+	var running sync.WaitGroup
+	running.Go(func() { _ = Serve(t.Context(), w, serve, 4096, account) })
+	test(t, w)
+	close(w.broken)
+	running.Wait()
 }
 
 func TestIdleWorkerKeepsNoAnswer(t *testing.T) {
@@ -66,4 +71,50 @@ func TestWaitingRequestsHoldUpNoOtherOfTheirMessage(t *testing.T) {
 			answered += len(<-w.sent)
 		}
 	})
+}
+
+func TestOnlyACrowdOfWaitingReadsPausesItsStream(t *testing.T) {
+	const limit, crowd = 16 << 20, 64
+	for _, c := range []struct{ sent, least, most int }{{crowd - 1, crowd - 1, crowd - 1}, {1000, crowd, 3 * crowd}} {
+		linktest.Bubble(t, func(t *testing.T) {
+			memory := budget.New(limit, time.Minute)
+			account := memory.Open(nil)
+			var others []*budget.Account // none holds so much that it must give way
+			for range limit >> 20 {
+				other := memory.Open(nil)
+				other.Add(1 << 20)
+				others = append(others, other)
+			}
+			var begun, served atomic.Int64
+			serve := func(r *Incoming) {
+				begun.Add(1)
+				taken, ok := account.Fetch(r.Context, budget.Read{Run: func() int64 { return 1 << 20 }, Drop: func() {}})
+				account.Release(taken)
+				if ok {
+					served.Add(1)
+				}
+			}
+			withServer(t, serve, account, func(t *testing.T, w *wire) {
+				var ids []uint64
+				for id := range uint64(c.sent) {
+					ids = append(ids, id)
+				}
+				w.answer(ids...)
+				time.Sleep(time.Second)
+				if n := int(begun.Load()); n < c.least || n > c.most {
+					t.Errorf("%d of %d reads have begun without memory, want %d to %d", n, c.sent, c.least, c.most)
+				}
+				for _, other := range others {
+					other.Close()
+				}
+				for answered := 0; answered < c.sent; {
+					answered += len(<-w.sent)
+				}
+				if n := int(served.Load()); n != c.sent {
+					t.Errorf("%d of %d reads were served", n, c.sent)
+				}
+			})
+			time.Sleep(time.Second) // the queue's timer ends
+		})
+	}
 }
