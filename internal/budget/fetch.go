@@ -57,6 +57,16 @@ func (a *Account) Fetch(ctx context.Context, r Read) (taken int64, ok bool) {
 	return a.fetchInTurn(ctx, r, need)
 }
 
+// Await takes n bytes in turn with the reads, for a read that cannot be repeated. It waits as long as Fetch, and reports
+// whether it has got them.
+func (a *Account) Await(ctx context.Context, n int64) bool {
+	if a == nil {
+		return true
+	}
+	_, ok := a.fetchInTurn(ctx, Read{Run: func() int64 { return n }, Drop: func() {}}, n)
+	return ok
+}
+
 // run runs a read for which bytes are taken, and returns what it holds afterwards. If the read is complete, need is the
 // size of its result. Otherwise it is what the next attempt should wait for.
 func (a *Account) run(r Read, taken int64) (need, held int64, complete bool) {

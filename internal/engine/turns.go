@@ -37,6 +37,9 @@ type Reader struct {
 	bytes   int
 	hasTurn bool
 	buffer  *[]byte // from expansions, or nil
+
+	allow     func(size int) bool // see Limit
+	postponed bool
 }
 
 // Read calls read with a reader. If that returns ErrNoTurn, Read waits for a turn and calls it again. The turn lasts
@@ -44,18 +47,31 @@ type Reader struct {
 func (v *View) Read(ctx context.Context, read func(*Reader) error) error {
 	r := &Reader{v: v}
 	defer r.close()
-	if err := read(r); !errors.Is(err, ErrNoTurn) {
+	if err := r.run(read); !errors.Is(err, ErrNoTurn) {
 		return err
 	}
 	r.close()
 	select {
 	case v.s.e.largeReads <- struct{}{}:
 		r.hasTurn = true
-		return read(r)
+		return r.run(read)
 	case <-ctx.Done():
 		return contract.Expired(ctx, "other reads of large values")
 	}
 }
+
+// run calls read. It is no error if that has stopped at the limit.
+func (r *Reader) run(read func(*Reader) error) error {
+	err := read(r)
+	if r.postponed && errors.Is(err, ErrNoTurn) {
+		return nil
+	}
+	return err
+}
+
+// Limit makes the reader ask allow, unless it is nil, before it reads a single row or value above LargeRow. If allow returns
+// false, the reader fails with ErrNoTurn, and View.Read returns nil without waiting.
+func (r *Reader) Limit(allow func(size int) bool) { r.allow = allow }
 
 // awaitTurnBriefly returns Overloaded instead of waiting for long or behind many others.
 func (r *Reader) awaitTurnBriefly() error {
@@ -88,6 +104,10 @@ func (r *Reader) Count(n int) error {
 	r.bytes += n
 	if r.bytes <= LargeRow {
 		return nil
+	}
+	if n > LargeRow && r.allow != nil && !r.allow(n) {
+		r.postponed = true
+		return ErrNoTurn
 	}
 	return r.TakeTurn()
 }

@@ -60,6 +60,8 @@ type Cursor interface {
 	// Read moves forward, at most to the index until, and returns the changes that pass the filter. next is
 	// closed when there is more to read. An error ends the cursor, after the changes that come with it.
 	Read(f Filter, until uint64) (changes []contract.Change, next <-chan struct{}, err error)
+	// Limit makes each Read ask allow before it reads a large row. If allow returns false, Read ends before that row.
+	Limit(allow func(size int) bool)
 	// Index returns the index of the last entry that was passed. Only indexes of one replica can be compared.
 	Index() uint64
 	// Opened returns the index of the latest entry when the cursor was opened. From there on, two cursors with

@@ -17,6 +17,9 @@ type Feed struct {
 	byID       map[uint64]keyindex.Range
 	ready      chan struct{} // has room for one
 
+	memory Memory // may be nil
+	needed int    // the size of the large row before which the cursor has stopped, or 0
+
 	// These are guarded by the mutex of the hub.
 	parked bool     // the dispatcher wakes the feed for each matching write after the cursor
 	skip   Position // no write between the cursor and this position matches
@@ -38,7 +41,10 @@ func (f *rangeFilter) Overlaps(prefix string) bool {
 // New returns a feed without ranges at the position of w, which must not have been used and must not be used
 // again. The caller must close the feed.
 func New(w *Watch) (*Feed, error) {
-	f := &Feed{cursor: w.cursor, byID: make(map[uint64]keyindex.Range), ready: make(chan struct{}, 1)}
+	f := &Feed{cursor: w.cursor, memory: w.memory, byID: make(map[uint64]keyindex.Range), ready: make(chan struct{}, 1)}
+	if f.memory != nil {
+		f.cursor.Limit(f.postpone)
+	}
 	wake.Notify(f.ready)
 	var err error
 	if f.dispatcher, err = w.hub.register(f); err != nil {
@@ -77,8 +83,8 @@ func (f *Feed) Remove(id uint64) {
 // Ready returns a channel that receives when Read may have something to return.
 func (f *Feed) Ready() <-chan struct{} { return f.ready }
 
-// Read returns the next batch of changes, which may be empty. It does not wait for one. An error ends the feed, after
-// the changes that come with it.
+// Read returns the next batch of changes, which may be empty. It waits for Memory, but not for a change. An error ends
+// the feed, after the changes that come with it.
 func (f *Feed) Read() ([]contract.Change, error) {
 	skip, err := f.dispatcher.take(f)
 	if err != nil {
@@ -87,7 +93,7 @@ func (f *Feed) Read() ([]contract.Change, error) {
 	if skip.Index > f.cursor.Index() {
 		f.cursor.SkipTo(skip)
 	}
-	changes, next, err := f.cursor.Read(&f.ranges, math.MaxUint64)
+	changes, next, err := f.readCursor()
 	if err != nil {
 		return changes, f.dispatcher.hub.annotate(err)
 	}
@@ -95,6 +101,32 @@ func (f *Feed) Read() ([]contract.Change, error) {
 		wake.Notify(f.ready)
 	}
 	return changes, nil
+}
+
+// readCursor reads a batch. If that would begin with a large row, it first waits for memory.
+func (f *Feed) readCursor() (changes []contract.Change, next <-chan struct{}, err error) {
+	f.needed = 0
+	changes, next, err = f.cursor.Read(&f.ranges, math.MaxUint64)
+	if f.needed == 0 || len(changes) > 0 || err != nil {
+		return changes, next, err
+	}
+	release, err := f.memory(f.needed)
+	if err != nil {
+		return nil, nil, err
+	}
+	f.cursor.Limit(nil)
+	changes, next, err = f.cursor.Read(&f.ranges, math.MaxUint64)
+	f.cursor.Limit(f.postpone)
+	if len(changes) == 0 {
+		release()
+	}
+	return changes, next, err
+}
+
+// postpone is the limit of the cursor while the feed holds no memory.
+func (f *Feed) postpone(size int) bool {
+	f.needed = size
+	return false
 }
 
 // Overlapped reports whether the error of Read concerns only some ranges, whose keys were deleted without events.

@@ -71,11 +71,12 @@ type memoryCursor struct {
 	index, opened uint64
 }
 
-func (c *memoryCursor) Index() uint64      { return c.index }
-func (c *memoryCursor) Opened() uint64     { return c.opened }
-func (c *memoryCursor) Passed() uint64     { return c.index }
-func (c *memoryCursor) Position() Position { return Position{Index: c.index} }
-func (c *memoryCursor) SkipTo(m Position)  { c.index = m.Index }
+func (c *memoryCursor) Index() uint64        { return c.index }
+func (c *memoryCursor) Limit(func(int) bool) {}
+func (c *memoryCursor) Opened() uint64       { return c.opened }
+func (c *memoryCursor) Passed() uint64       { return c.index }
+func (c *memoryCursor) Position() Position   { return Position{Index: c.index} }
+func (c *memoryCursor) SkipTo(m Position)    { c.index = m.Index }
 func (c *memoryCursor) Progress() (contract.Change, error) {
 	return contract.Change{Revision: c.index}, nil
 }

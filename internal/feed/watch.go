@@ -17,6 +17,7 @@ type Watch struct {
 	hub    *Hub
 	cursor Cursor
 	keys   keyindex.Range
+	memory Memory // may be nil
 
 	feed  *Feed // nil before Next and after Close
 	queue []contract.Change
@@ -29,6 +30,14 @@ var _ contract.Changes = (*Watch)(nil)
 func (h *Hub) Watch(cursor Cursor, q store.WatchQuery) *Watch {
 	return &Watch{hub: h, cursor: cursor, keys: keyindex.RangeOf(q)}
 }
+
+// Memory waits until it has taken memory for a large row of size bytes. Its error ends the watch. The memory is for the
+// next change that is sent, so the watch calls release only if the row has given it none.
+type Memory func(size int) (release func(), err error)
+
+// UseMemory makes the watch, or the feed that takes it over, read a large row only when it has room. Otherwise thousands
+// of watches would read a change that only a few can send. It must be called before the watch is used.
+func (w *Watch) UseMemory(m Memory) { w.memory = m }
 
 // Next returns the next change. After a second without any, it returns the progress of the watch.
 func (w *Watch) Next(ctx context.Context) (contract.Change, error) {

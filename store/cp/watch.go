@@ -173,7 +173,10 @@ type cursor struct {
 	opened uint64
 	epoch  uint64
 	told   token.Deps // the dependencies of the group at the last change
+	allow  func(size int) bool
 }
+
+func (c *cursor) Limit(allow func(size int) bool) { c.allow = allow }
 
 func (c *cursor) Index() uint64           { return c.next - 1 }
 func (c *cursor) Passed() uint64          { return c.next - 1 }
@@ -221,6 +224,7 @@ func (c *cursor) Read(f feed.Filter, until uint64) ([]contract.Change, <-chan st
 func (c *cursor) readView(v *kvstate.View, f feed.Filter, until uint64) ([]contract.Change, error) {
 	var batch feed.Batch
 	err := v.Read(v.Context(), func(r *engine.Reader) error {
+		r.Limit(c.allow)
 		err := c.collect(&batch, v, r, f, until)
 		if errors.Is(err, engine.ErrNoTurn) && len(batch.Changes) > 0 {
 			return nil // the next Read waits

@@ -87,6 +87,36 @@ func TestLargeChangeIsABatchOfItsOwn(t *testing.T) {
 	})
 }
 
+func TestWatchAsksForMemoryOnlyBeforeItsLargeChanges(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, frequent)
+		large := strings.Repeat("v", 70_000)
+		c.put("other", large)
+		small := c.put("k", "small").Revision
+		granted := c.put("k", large).Revision
+		c.put("k", large)
+		w := c.leader().watch(t, store.WatchQuery{Key: "k", From: 1})
+		defer w.Close()
+		asked, released := 0, 0
+		w.(*feed.Watch).UseMemory(func(int) (func(), error) {
+			asked++
+			if asked > 1 {
+				return nil, &store.Error{Code: store.Overloaded}
+			}
+			return func() { released++ }, nil
+		})
+		if got := seen(t, w, small); len(got) != 1 || asked != 0 {
+			t.Errorf("for %q the watch has asked %d times", got, asked)
+		}
+		if got := seen(t, w, granted); len(got) != 1 || asked != 1 || released != 0 {
+			t.Errorf("for %.20q the watch has asked %d times, and released %d times", got, asked, released)
+		}
+		if _, err := w.Next(t.Context()); !errors.Is(err, store.Overloaded) || w.(*feed.Watch).Passed() != granted {
+			t.Errorf("without memory, the watch has passed revision %d, and returned %v", w.(*feed.Watch).Passed(), err)
+		}
+	})
+}
+
 func TestWatchFindsItsKeysAmongLargeChangesOfOthers(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, frequent)

@@ -105,6 +105,7 @@ func (f *feedServer) begin(ctx context.Context) (err error) {
 	at := f.at
 	w, err := f.kv.openShared(ctx, &at, f.open)
 	if err == nil {
+		at.useMemory(ctx, w)
 		f.feed, err = feed.New(w)
 	}
 	return err

@@ -26,6 +26,9 @@ func (v *View) Read(ctx context.Context, read func(Reader) error) error {
 // Context is that of engine.View.
 func (v *View) Context() context.Context { return v.snap.Context() }
 
+// Limit is that of engine.Reader.
+func (r Reader) Limit(allow func(size int) bool) { r.rows.Limit(allow) }
+
 // TakeTurn is that of engine.Reader.
 func (r Reader) TakeTurn() error { return r.rows.TakeTurn() }
 

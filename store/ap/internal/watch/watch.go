@@ -38,6 +38,7 @@ type Cursor struct {
 	known  *causal.Closures // that entries may name
 	bridge bridge
 	told   token.Deps // the dependencies of the group at the last change
+	allow  func(size int) bool
 
 	opened   uint64 // the latest position at that time
 	openedAt time.Time
@@ -67,6 +68,9 @@ func After(cfg Config, q store.WatchQuery, since codec.Need) (*Cursor, error) {
 	w := &Cursor{cfg: cfg, opened: v.Position, openedAt: time.Now()}
 	return w, w.resume(v, q, since.History(v.Closures))
 }
+
+// Limit is that of feed.Cursor.
+func (w *Cursor) Limit(allow func(size int) bool) { w.allow = allow }
 
 // Index returns the last log position that was read.
 func (w *Cursor) Index() uint64 { return w.cursor }
@@ -136,6 +140,7 @@ func (w *Cursor) readView(v *state.View, f feed.Filter, until uint64) ([]contrac
 	}
 	var batch feed.Batch
 	err := v.Read(v.Context(), func(r state.Reader) error {
+		r.Limit(w.allow)
 		err := w.collect(&batch, r, f, until)
 		if errors.Is(err, engine.ErrNoTurn) && len(batch.Changes) > 0 {
 			return nil // the next Read waits

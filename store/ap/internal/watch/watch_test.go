@@ -56,6 +56,32 @@ func TestSlowCursorReadsInBatches(t *testing.T) {
 	})
 }
 
+func TestLimitEndsAReadBeforeALargeChange(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		a := start(t, "n1", "n1")
+		shown := 0
+		cursor, err := Latest(Config{
+			Views: a.Views, Tracker: a.Tracker,
+			Show: func(string, []causal.Sibling, bool) store.Item { shown++; return store.Item{} },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		put(t, a, "small", "v")
+		put(t, a, "large", strings.Repeat("v", 70_000))
+		for i, c := range []struct {
+			allow          bool
+			changes, shown int
+		}{{false, 1, 1}, {false, 0, 1}, {true, 1, 2}} {
+			cursor.Limit(func(int) bool { return c.allow })
+			changes, next, err := cursor.Read(keyindex.Range{Prefix: true}, math.MaxUint64)
+			if err != nil || len(changes) != c.changes || shown != c.shown || (next == feed.More) == c.allow {
+				t.Errorf("read %d returned %d changes and %v, after %d were read", i, len(changes), err, shown)
+			}
+		}
+	})
+}
+
 func TestOnlyACursorThatIsFarBehindWaitsForATurn(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		a := start(t, "n1", "n1")
