@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -214,7 +215,7 @@ func (k *Keyspace) branch(s, seen *Session, do func(in Option) error) error {
 func checkCount(of string, n int, o options) error {
 	switch {
 	case o.shard != nil:
-		return invalid("each operation of a batch goes to the group of its key", "client.InGroup with a range")
+		return invalidWith(hint.GoCall, "each operation of a batch goes to the group of its key", "client.InGroup with a range")
 	case n <= MaxBatch:
 		return nil
 	}

@@ -31,6 +31,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/watch"
 	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -39,7 +40,6 @@ import (
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/stall"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -125,7 +125,7 @@ func checkSeeds(ctx context.Context, seeds []string) error {
 			port, err = net.DefaultResolver.LookupPort(ctx, "tcp", service)
 		}
 		if err != nil || port == 0 {
-			return invalid(fmt.Sprintf("the seed %.80q is not HOST:PORT", seed), hint.SeedFormat.For(hint.Go))
+			return invalidWith(hint.SeedFormat, fmt.Sprintf("the seed %.80q is not HOST:PORT", seed))
 		}
 	}
 	return nil
@@ -138,8 +138,7 @@ func (c Config) validate() error {
 	case c.Certs != "" && c.TLS != nil:
 		return invalid("the client has Certs and TLS", "one of them")
 	case c.Token != "" && c.Certs == "" && c.TLS == nil:
-		return invalid("a token must not be sent without encryption",
-			hint.NeedsCA.For(hint.Go))
+		return invalidWith(hint.NeedsCA, "a token must not be sent without encryption")
 	case c.Token != "" && c.TLS != nil && len(c.TLS.Certificates) > 0:
 		return invalid("the client has a certificate and a token", "one of them")
 	case c.Timeout < 0 || c.Attempts < 0:

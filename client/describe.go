@@ -4,8 +4,8 @@ import (
 	"cmp"
 
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/storeerr"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -22,7 +22,7 @@ func (k *Keyspace) describe(err *error, call store.Call) {
 	}
 	e.Keyspace, e.Call = cmp.Or(e.Keyspace, k.name), call
 	if call.Write {
-		e.Try = hint.ForWrite(e.Try)
+		hint.ForWrite(e)
 	}
 	*err = e
 }

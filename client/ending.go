@@ -9,7 +9,6 @@ import (
 	"github.com/dialkv/dialkv/client/internal/call"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/storeerr"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -25,14 +24,12 @@ var (
 //
 // If ctx was canceled or the client was closed, an error that invites another attempt is replaced by
 // Canceled, and by ClusterReplaced if that has ended the client. A write that may have been applied keeps
-// saying so, and has the other error as its cause. Other errors get their hint in the terms of Go, and after the
-// deadline they pass through call.TimedOut.
+// saying so, and has the other error as its cause. After the deadline, other errors pass through call.TimedOut.
 func (c *Client) forCaller(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
 	e := storeerr.Copy(err)
-	e.Try = hint.Translate(e.Try, hint.Go)
 	var ending *store.Error
 	switch {
 	case c.cleanups.Closed() && (e.Retryable() || e.Code == store.SessionExpired), // Close ends the sessions of writes

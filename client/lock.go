@@ -13,12 +13,12 @@ import (
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -78,7 +78,7 @@ func taken(name string, err error) error {
 	if err != nil {
 		return err
 	}
-	return &store.Error{Code: store.Conflict, Msg: fmt.Sprintf("the lock %.60q is held", name), Try: hint.LockHeld.For(hint.Go)}
+	return hint.LockHeld.On(&store.Error{Code: store.Conflict, Msg: fmt.Sprintf("the lock %.60q is held", name)})
 }
 
 // asCall sets the operation of an error to the call that the application has made.
@@ -139,7 +139,7 @@ type queue struct {
 func (k *Keyspace) queue(ctx context.Context, kind, name string, opts []Option) (context.Context, context.CancelFunc, queue, error) {
 	o, err := k.writeOptions(ctx, opts)
 	if err == nil && (o.write.set() || o.shard != nil) {
-		err = invalid("a lock or an election takes a session and a timeout, and no other option", "client.In, client.WithTimeout")
+		err = invalidWith(hint.GoCall, "a lock or an election takes a session and a timeout, and no other option", "client.In, client.WithTimeout")
 	}
 	if err != nil {
 		return nil, nil, queue{}, err

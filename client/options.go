@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -179,7 +180,7 @@ func (o *options) apply(opts []Option) error {
 	}
 	switch {
 	case o.session == nil:
-		return invalid("the session is nil", "client.NewSession")
+		return invalidWith(hint.GoCall, "the session is nil", "client.NewSession")
 	case o.timeout < 0:
 		return invalid("the timeout is negative: "+o.timeout.String(), "")
 	case o.onKeys != nil:
@@ -194,7 +195,7 @@ func (o *options) apply(opts []Option) error {
 func (k *Keyspace) readOptions(ctx context.Context, opts []Option) (o options, err error) {
 	err = k.setGetOptions(ctx, &o, opts)
 	if err == nil && o.prefer != nil {
-		err = invalid("a list of steps is for a Get", "client.At")
+		err = invalidWith(hint.GoCall, "a list of steps is for a Get", "client.At")
 	}
 	return o, err
 }
@@ -309,4 +310,9 @@ func (o *writeOptions) addLife(c *store.Command) error {
 
 func invalid(msg, try string) *store.Error {
 	return &store.Error{Code: store.Invalid, Msg: msg, Try: try}
+}
+
+// invalidWith is invalid with a hint that depends on the audience.
+func invalidWith(h *hint.Hint, msg string, args ...string) error {
+	return h.On(&store.Error{Code: store.Invalid, Msg: msg}, args...)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/needs"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -48,7 +49,7 @@ func (k *Keyspace) readInto(ctx context.Context, r *groupRead) (err error) {
 		return err
 	}
 	if o.shard != nil && !q.Scan() {
-		return invalid("a read of one key goes to the group of the key", "client.InGroup with a range")
+		return invalidWith(hint.GoCall, "a read of one key goes to the group of the key", "client.InGroup with a range")
 	}
 	timed := k.c.timeout.limit(ctx, o.timeout)
 	defer timed.Free()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/recording"
 	"github.com/dialkv/dialkv/client/internal/route"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
@@ -65,7 +66,7 @@ func (s *Session) Outdated() bool { return s.outdated.Load() }
 // SessionUnreachable or WritesLost since [Client.GiveUp]. It returns nil if there was none.
 func (s *Session) Err() error {
 	if s.Outdated() {
-		return &store.Error{Code: store.TokenMismatch, Msg: "the session is from before a restore", Try: "client.NewSession"}
+		return hint.GoCall.On(&store.Error{Code: store.TokenMismatch, Msg: "the session is from before a restore"}, "client.NewSession")
 	}
 	if refusal := s.refusal.Load(); refusal != nil {
 		return refusal

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"time"
 
@@ -14,13 +15,13 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/backup/filekind"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -44,7 +45,7 @@ type Snapshot = backup.File
 func (k *Keyspace) Save(ctx context.Context, out io.Writer, opts ...Option) error {
 	o, err := k.c.snapshotOptions(opts)
 	if err == nil && o.anywhere {
-		err = invalid("FromAnywhere does not apply to saving a snapshot", "client.FromAnywhere with a Restore")
+		err = invalidWith(hint.GoCall, "FromAnywhere does not apply to saving a snapshot", "client.FromAnywhere with a Restore")
 	}
 	if err != nil {
 		return err
@@ -314,18 +315,17 @@ func (p *restoring) send(stream grpc.ClientStreamingClient[kvpb.SnapshotChunk, k
 
 // checkSnapshot refuses a snapshot of something else before the first group is touched.
 func checkSnapshot(file Snapshot, ks *shard.Keyspace, cluster string, anywhere bool) error {
-	try := hint.ForeignSnapshot.For(hint.Go)
 	switch groups := len(file.Groups); {
 	case groups != int(ks.Groups):
-		return invalid(
+		return invalidWith(hint.SnapshotGroups,
 			fmt.Sprintf("the number of groups is %d in the snapshot and %d in keyspace %s: in which group a key is depends on it", groups, ks.Groups, ks.Name),
-			hint.SnapshotGroups.For(hint.Go, groups))
+			strconv.Itoa(groups))
 	case anywhere:
 		return nil
 	case file.Cluster != cluster:
-		return invalid(fmt.Sprintf("the snapshot was saved from cluster %s, this is %.8s", format.ID(file.Cluster), cluster), try)
+		return invalidWith(hint.ForeignSnapshot, fmt.Sprintf("the snapshot was saved from cluster %s, this is %.8s", format.ID(file.Cluster), cluster))
 	case file.Keyspace != ks.Name:
-		return invalid(fmt.Sprintf("the snapshot was saved from keyspace %s, not %s", format.Quote(file.Keyspace), ks.Name), try)
+		return invalidWith(hint.ForeignSnapshot, fmt.Sprintf("the snapshot was saved from keyspace %s, not %s", format.Quote(file.Keyspace), ks.Name))
 	}
 	return nil
 }
@@ -336,8 +336,7 @@ func withoutKeyspace(file Snapshot, err error) error {
 		return err
 	}
 	e := storeerr.Copy(err)
-	e.Try = hint.SnapshotKeyspace.For(hint.Go, e.Keyspace, len(file.Groups))
-	return e
+	return hint.SnapshotKeyspace.On(e, e.Keyspace, strconv.Itoa(len(file.Groups)))
 }
 
 // incomplete says of a restore that broke off how many groups it has replaced.

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -80,7 +81,7 @@ func (c *Client) compactIfDue(ctx context.Context, s *Session, keep uint64) {
 // If it had to be shortened, Since cannot continue after it. The error is TooLarge if nodes cannot shorten it now.
 func (c *Client) Shorten(ctx context.Context, s *Session) error {
 	if s == nil {
-		return invalid("the session is nil", "client.NewSession")
+		return invalidWith(hint.GoCall, "the session is nil", "client.NewSession")
 	}
 	if _, tooLarge := s.encode(); tooLarge == nil {
 		return nil
@@ -186,7 +187,7 @@ type missingWrites struct {
 // one.
 func (c *Client) GiveUp(ctx context.Context, s *Session) ([]Missing, error) {
 	if s == nil {
-		return nil, invalid("the session is nil", "client.NewSession")
+		return nil, invalidWith(hint.GoCall, "the session is nil", "client.NewSession")
 	}
 	timed := c.timeout.limit(ctx, 0)
 	defer timed.End()

@@ -8,6 +8,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/watch"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -70,7 +71,7 @@ func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option
 		return nil, err
 	}
 	if q.Since != nil || o.since != nil && q.From > 0 {
-		return nil, invalid("a watch can resume from a token or from a revision, but not from both", "client.Since")
+		return nil, invalidWith(hint.GoCall, "a watch can resume from a token or from a revision, but not from both", "client.Since")
 	}
 	k.recorder.Skip(k.name, "a Watch")
 	w := &Watch{k: k.forInternalUse(), call: call, session: o.session, progress: o.progress, parent: ctx}

@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/watch"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
@@ -26,7 +27,7 @@ func watched(ks *shard.Keyspace, q store.WatchQuery, only *uint32) ([]uint32, er
 	}
 	list, err := shards(ks, q.Prefix, only)
 	if err == nil && q.From > 0 && len(list) > 1 && ks.Mode == store.CP {
-		err = invalid(fmt.Sprintf("the watch begins at revision %d, but it covers %d groups, and each group has its own revisions", q.From, len(list)),
+		err = invalidWith(hint.GoCall, fmt.Sprintf("the watch begins at revision %d, but it covers %d groups, and each group has its own revisions", q.From, len(list)),
 			"client.InGroup, or a prefix with a {tag}")
 	}
 	return list, err
@@ -155,7 +156,7 @@ func (c *Client) apWatchStart(group store.GroupID, seen *Session, from uint64, t
 	case from == 1:
 		after = &Session{}
 	case from > 1:
-		err = invalid(fmt.Sprintf("the watch begins at revision %d, and an ap keyspace has no revisions", from), "client.Since, or 1")
+		err = invalidWith(hint.GoCall, fmt.Sprintf("the watch begins at revision %d, and an ap keyspace has no revisions", from), "client.Since, or 1")
 	}
 	if err != nil {
 		return watch.Start{}, err

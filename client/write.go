@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/needs"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -207,7 +208,7 @@ func groupOf(ks *shard.Keyspace, c *store.Command, o *options) (store.GroupID, e
 		}
 		return store.GroupID{Keyspace: ks.ID, Shard: list[0]}, nil
 	case o.shard != nil:
-		return store.GroupID{}, invalid("a write goes to the group of its key", "client.InGroup with a range")
+		return store.GroupID{}, invalidWith(hint.GoCall, "a write goes to the group of its key", "client.InGroup with a range")
 	case o.write.read != 0 && o.write.read != ks.ID:
 		return store.GroupID{}, &store.Error{Code: store.Conflict, Msg: "the key was read in another keyspace, or before this one was migrated or created again", Try: "read it again"}
 	case lease != nil && lease.k.name != ks.Name:

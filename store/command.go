@@ -348,7 +348,11 @@ func ParsePolicy(name string) (Policy, error) {
 	if p, ok := policyNames.parse(name); ok {
 		return p, nil
 	}
-	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("conflict policy %q is not known", clip(name)), Try: "one of the policies " + strings.Join(PolicyNames, ", ")}
+	known := strings.Join(PolicyNames, ", ")
+	return 0, &Error{
+		Code: Invalid, Msg: fmt.Sprintf("conflict policy %q is not known", clip(name)),
+		Try: "one of the policies " + known, Hint: &Hint{ID: "UnknownPolicy", Args: []string{known}},
+	}
 }
 
 // Durability is what an ap replica does with a write before it counts as held.
@@ -380,7 +384,11 @@ func ParseDurability(name string) (Durability, error) {
 	if d, ok := durabilityNames.parse(name); ok {
 		return d, nil
 	}
-	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("durability %q is not known", clip(name)), Try: "one of the durabilities " + strings.Join(DurabilityNames, ", ")}
+	known := strings.Join(DurabilityNames, ", ")
+	return 0, &Error{
+		Code: Invalid, Msg: fmt.Sprintf("durability %q is not known", clip(name)),
+		Try: "one of the durabilities " + known, Hint: &Hint{ID: "UnknownDurability", Args: []string{known}},
+	}
 }
 
 // Result is the result of a command.

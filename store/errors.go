@@ -115,6 +115,7 @@ type Error struct {
 	RetryAfter time.Duration // with Overloaded: how long to wait before a retry
 	Msg        string        // one sentence: the field, the value's size or form, the limit
 	Try        string        // a hint for the next step, in one line
+	Hint       *Hint         // if set, kvctl, HTTP and Redis word Try in their own terms, unless it was replaced
 	Cause      error
 	Reason     Reason // optional
 	// Advice is set if Try advises an operator to act. It is a JSON object with the fields "try" and "advice" of a
@@ -125,6 +126,12 @@ type Error struct {
 	TimedOut bool
 	// Call is set by the Go client in the errors of data calls. Nodes never send it.
 	Call Call
+}
+
+// Hint identifies a hint independently of its wording.
+type Hint struct {
+	ID   string
+	Args []string // such as the name of a keyspace
 }
 
 // Retryable reports whether the same call may succeed later or elsewhere. It does not mean that a retry is safe: it is

@@ -24,7 +24,10 @@ func ParseMode(name string) (Mode, error) {
 	if m, ok := modeNames.parse(name); ok {
 		return m, nil
 	}
-	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("mode %q is not known", name), Try: "the mode cp, where a minority rejects writes, or the mode ap, where every node accepts them"}
+	return 0, &Error{
+		Code: Invalid, Msg: fmt.Sprintf("mode %q is not known", name),
+		Try: "the mode cp, where a minority rejects writes, or the mode ap, where every node accepts them", Hint: &Hint{ID: "UnknownMode"},
+	}
 }
 
 // GroupID identifies a group by the ID of its keyspace, which is never used again, and the number

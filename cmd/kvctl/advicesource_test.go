@@ -22,7 +22,7 @@ var (
 	// adviceSources are the directories whose hints kvctl, doctor and the HTTP API can give.
 	adviceSources = []string{
 		"cmd/kvctl", "client", "store", "internal/backup", "internal/clusterversion", "internal/engine", "internal/frontend/gateway",
-		"internal/frontend/httpapi", "internal/link", "internal/ops", "internal/protocol", "internal/security", "internal/server", "internal/text/hint",
+		"internal/frontend/httpapi", "internal/link", "internal/ops", "internal/protocol", "internal/security", "internal/server", "internal/hint",
 	}
 	// notAdvice are the fields whose texts are help, the reason of an error, or a hint for another audience.
 	notAdvice = []string{"Use", "Short", "Long", "Example", "short", "example", "Msg", "Go", "Redis"}

@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 )
@@ -59,7 +60,7 @@ var checkups = []checkup{
 		e.Nodes[2].State = clusterstate.Paused
 	}},
 	{name: "n2 has exited with a full disk", fault: func(f *failing) { f.kill("n2") }, seen: func(_ *testing.T, e *doctor.Examination) {
-		e.Nodes[1].Reasons = []string{clusterstate.DiskFull}
+		e.Nodes[1].Reasons = []problem.Problem{clusterstate.DiskFull}
 	}},
 	{name: "n2 has exited with a damaged directory", fault: func(f *failing) { f.kill("n2") }, seen: func(_ *testing.T, e *doctor.Examination) {
 		e.Nodes[1].Refusal = "a file of the data directory is missing"

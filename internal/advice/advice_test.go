@@ -9,7 +9,6 @@ import (
 
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/protocol"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -30,12 +29,9 @@ func TestFormatBuildsTextAndStepsTogether(t *testing.T) {
 
 func TestErrorKeepsItsSteps(t *testing.T) {
 	e := replace().On(&store.Error{Code: store.Invalid})
-	translated := *e
-	translated.Try = hint.Translate(e.Try, hint.Go)
 	for name, err := range map[string]error{
-		"wrapped":          errors.Join(fmt.Errorf("n1: %w", e.WithCall("remove", "", store.GroupID{}, "n2"))),
-		"after an RPC":     protocol.FromStatus(protocol.Status(e)),
-		"in the Go client": &translated,
+		"wrapped":      errors.Join(fmt.Errorf("n1: %w", e.WithCall("remove", "", store.GroupID{}, "n2"))),
+		"after an RPC": protocol.FromStatus(protocol.Status(e)),
 	} {
 		if got := advice.Of(err); !reflect.DeepEqual(got, replace().Steps) {
 			t.Errorf("%s: %+v", name, got)

@@ -5,6 +5,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -12,7 +13,7 @@ import (
 func CheckKey(key string) error {
 	switch {
 	case key == "":
-		return &store.Error{Code: store.Invalid, Msg: "the key is empty", Try: "a key of at least one byte"}
+		return hint.EmptyKey.On(&store.Error{Code: store.Invalid, Msg: "the key is empty"})
 	case len(key) > store.MaxKey:
 		return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the key has %d bytes, the limit is %d", len(key), store.MaxKey), Try: "a shorter key, or its hash"}
 	case !utf8.ValidString(key):

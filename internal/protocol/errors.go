@@ -10,17 +10,15 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/internal/protocol/reason"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/storeerr"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
 // Served returns err as a node reports it to its callers. Canceled becomes Unavailable, because it is
-// the node's own client that has ended, and another node may serve the call. The hint has the text
-// that all releases know. nil stays nil.
+// the node's own client that has ended, and another node may serve the call. nil stays nil.
 func Served(err error) *store.Error {
 	if err == nil {
 		return nil
@@ -29,7 +27,6 @@ func Served(err error) *store.Error {
 	if e.Code == store.Canceled {
 		e.Code = store.Unavailable
 	}
-	e.Try = hint.Translate(e.Try, hint.Wire)
 	return e
 }
 
@@ -48,9 +45,12 @@ func ToError(e *store.Error) *kvpb.Error {
 		Leader:       e.Leader,
 		RetryAfterNs: int64(e.RetryAfter),
 		Msg:          e.Msg,
-		Try:          e.Try,
-		Reason:       string(e.Reason),
+		Try:          hint.Word(e, hint.Kvctl),
+		Reason:       string(reasonOf(e)),
 		Advice:       e.Advice,
+	}
+	if h, args := hint.Of(e); h != nil {
+		out.Hint, out.HintArgs = e.Hint.ID, args
 	}
 	if e.Cause != nil {
 		out.Cause = e.Cause.Error()
@@ -59,6 +59,14 @@ func ToError(e *store.Error) *kvpb.Error {
 		out.Gap = &kvpb.Gap{Revision: gap.Revision, Entry: gap.Entry}
 	}
 	return out
+}
+
+// reasonOf returns the reason of an error or, if it has none, that of a cause with the same code.
+func reasonOf(e *store.Error) store.Reason {
+	if cause, ok := errors.AsType[*store.Error](e.Cause); ok && e.Reason == "" && cause.Code == e.Code {
+		return reasonOf(cause)
+	}
+	return e.Reason
 }
 
 // FromError converts an error from the wire. An unknown code, perhaps of a later release, becomes
@@ -81,9 +89,7 @@ func FromError(e *kvpb.Error) *store.Error {
 		Reason:     store.Reason(e.GetReason()),
 		Advice:     e.GetAdvice(),
 	}
-	if out.Reason == "" { // a node of an earlier release may have made the error, or forwarded it as a cause
-		out.Reason = reason.FromText(out.Code, e.GetMsg()+": "+e.GetCause())
-	}
+	hint.Restore(out, e.GetHint(), e.GetHintArgs())
 	if gap := e.GetGap(); gap != nil {
 		out.Cause = &token.Gap{Revision: gap.GetRevision(), Entry: gap.GetEntry()}
 	} else if e.GetCause() != "" {

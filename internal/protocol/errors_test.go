@@ -2,10 +2,11 @@ package protocol_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -26,8 +27,26 @@ func TestEndOfANodesOwnClientArrivesAsUnavailable(t *testing.T) {
 	}
 }
 
-func TestHintsTravelAsReleased(t *testing.T) {
-	if got := protocol.ToError(&store.Error{Code: store.TooStale, Try: hint.NoStrongReads.For(hint.Go)}).GetTry(); got != "--level causal, or a cp keyspace" {
-		t.Errorf("try %q", got)
+func TestHintIsFoundByItsIDWhateverTheText(t *testing.T) {
+	sent := protocol.ToError(hint.NameTaken.On(&store.Error{Code: store.AlreadyExists}, "orders"))
+	if want := "another name, or kvctl keyspace delete orders"; sent.Try != want { // clients that do not know the ID show it
+		t.Errorf("try %q, want %q", sent.Try, want)
+	}
+	sent.Try = "reworded"
+	if got, want := protocol.FromError(sent).Try, "another name, or Client.DeleteKeyspace of orders"; got != want {
+		t.Errorf("the Go client gets %q, want %q", got, want)
+	}
+	sent.Hint = "OfALaterRelease"
+	if got := hint.Word(protocol.FromError(sent), hint.HTTP); got != "reworded" {
+		t.Errorf("an unknown hint becomes %q", got)
+	}
+}
+
+func TestReasonOfACauseTravelsOnlyWithItsCode(t *testing.T) {
+	cause := fmt.Errorf("n2: %w", &store.Error{Code: store.Overloaded, Reason: store.NoMemory})
+	for code, want := range map[store.Code]store.Reason{store.Overloaded: store.NoMemory, store.Unknown: ""} {
+		if got := protocol.FromError(protocol.ToError(&store.Error{Code: code, Cause: cause})).Reason; got != want {
+			t.Errorf("%s has the reason %q, want %q", code, got, want)
+		}
 	}
 }

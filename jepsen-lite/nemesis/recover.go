@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
@@ -166,10 +167,6 @@ func (n *nemesis) startSurvivors(ctx context.Context, survivors []string) error 
 	})
 }
 
-// supersededText is part of the error with which a node ends that a recovery has left behind. The error of
-// a process is known only as the text in its log.
-const supersededText = "recovered from another node"
-
 // endsSuperseded starts a node, and reports whether it ends within supersedeLimit because the cluster
 // was recovered without it.
 func (n *nemesis) endsSuperseded(ctx context.Context, node string) bool {
@@ -178,7 +175,7 @@ func (n *nemesis) endsSuperseded(ctx context.Context, node string) bool {
 	_ = n.cluster.Restart(ctx, node) // it fails if the node ends before it is ready
 	for {
 		if why := n.cluster.(Disks).Ended(node); why != nil {
-			return strings.Contains(why.Error(), supersededText)
+			return strings.Contains(why.Error(), storeerr.SupersededMsg)
 		}
 		if sleep.For(ctx, pollInterval) != nil {
 			return false

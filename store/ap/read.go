@@ -12,10 +12,10 @@ import (
 
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/feed"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -144,17 +144,15 @@ func checkQuery(q *store.Query) error {
 		return nil
 	case store.Quorum:
 		if q.Scan() {
-			return &store.Error{
+			return hint.NoQuorumScans.On(&store.Error{
 				Code: store.LevelUnsupported, Msg: "an ap keyspace is not scanned at level quorum: replicas at different vectors have no page in common",
-				Try: hint.NoQuorumScans.Try(),
-			}
+			})
 		}
 		return nil
 	case store.Strong:
-		return &store.Error{
+		return hint.NoStrongReads.On(&store.Error{
 			Code: store.LevelUnsupported, Msg: "an ap keyspace has no strong reads: every side of a network partition accepts writes",
-			Try: hint.NoStrongReads.Try(),
-		}
+		})
 	}
 	return &store.Error{Code: store.Invalid, Msg: q.Level.String() + " is not known", Try: "eventual, bounded, monotonic, read-your-writes, causal or quorum"}
 }
@@ -267,10 +265,9 @@ func (r *Replica) tooStale(ctx context.Context, began time.Time, bound time.Dura
 	if err != nil {
 		return err
 	}
-	e := &store.Error{
+	e := hint.StaleAP.On(&store.Error{
 		Code: store.TooStale, Cause: context.Cause(ctx),
-		Try: hint.StaleAP.Try(),
-	}
+	})
 	peer, age, ok := r.tracker.Fresh.Oldest(began, vector)
 	if ok {
 		e.Msg = fmt.Sprintf("this replica's copy may be %v old, over the bound of %v, because %s has not confirmed it since", age.Round(time.Millisecond), bound, peer)

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -27,7 +27,7 @@ func (r *Replica) await(ctx context.Context, op string, n codec.Need) (waited ti
 		}
 		if v != nil {
 			if len(v.Closures.Beyond(n.Vector)) > 0 {
-				return 0, r.fault(store.WritesLost, op, "writes that the session has seen are lost: no member has them", hint.SessionWritesLost.Try())
+				return 0, hint.SessionWritesLost.On(r.fault(store.WritesLost, op, "writes that the session has seen are lost: no member has them", ""))
 			}
 			if v.Closures.Replaced(n.Closed) {
 				return 0, r.fault(store.WritesLost, op, lostText, "a new session")
@@ -52,7 +52,7 @@ func (r *Replica) await(ctx context.Context, op string, n codec.Need) (waited ti
 const mostNamed = 4 // dots in a message
 
 func (r *Replica) unreachable(ctx context.Context, op string, v *state.View, n codec.Need) *store.Error {
-	e := r.fault(store.SessionUnreachable, op, "this replica has not caught up with what the session has seen", hint.SessionWritesMissing.Try())
+	e := hint.SessionWritesMissing.On(r.fault(store.SessionUnreachable, op, "this replica has not caught up with what the session has seen", ""))
 	switch e.Cause = context.Cause(ctx); {
 	case v == nil:
 		e.Code, e.Msg, e.Try = store.Unavailable, "this replica has not started", "another replica"

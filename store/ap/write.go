@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/storeerr"
@@ -16,7 +17,6 @@ import (
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -235,24 +235,24 @@ func (r *Replica) ReachesMajority() bool { return r.tracker.Fresh.HearsMajority(
 
 // suits returns an error if the conflict policy does not support the command.
 func suits(p store.Policy, c store.Command) error {
-	unsupported := func(msg, try string) error {
+	unsupported := func(msg, try string) *store.Error {
 		return &store.Error{Code: store.Unsupported, Msg: msg, Try: try}
 	}
 	switch {
 	case c.Op == store.Increment && p != store.Counter:
-		return unsupported("a keyspace with the policy "+p.String()+" has no increments", hint.NeedsCounter.Try())
+		return hint.NeedsCounter.On(unsupported("a keyspace with the policy "+p.String()+" has no increments", ""))
 	case c.Op == store.Put && p == store.Counter:
 		return unsupported("a counter does not support put, which would undo concurrent increments", "an increment, which may be negative; or a delete, then an increment")
 	case c.Field != "" && !p.Fields():
-		return unsupported("a keyspace with the policy "+p.String()+" has no members or fields", hint.NeedsSetOrMap.Try())
+		return hint.NeedsSetOrMap.On(unsupported("a keyspace with the policy "+p.String()+" has no members or fields", ""))
 	case c.Op == store.Put && c.Field == "" && p == store.Set:
-		return unsupported("a set has no value of its own", hint.AddMember.Try())
+		return hint.AddMember.On(unsupported("a set has no value of its own", ""))
 	case c.Op == store.Put && c.Field == "" && p == store.Map:
-		return unsupported("a map has no value of its own", hint.PutField.Try())
+		return hint.PutField.On(unsupported("a map has no value of its own", ""))
 	case c.Blind && (p.Fields() || p == store.Counter):
 		return unsupported("a keyspace with the policy "+p.String()+" has no blind writes: nothing in it is overwritten unseen", "the write without it")
 	case p == store.Set && len(c.Value) > 0:
-		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("a member of a set has no value, and %d bytes are given", len(c.Value)), Try: hint.NeedsMap.Try()}
+		return hint.NeedsMap.On(&store.Error{Code: store.Invalid, Msg: fmt.Sprintf("a member of a set has no value, and %d bytes are given", len(c.Value))})
 	}
 	return nil
 }

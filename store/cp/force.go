@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/revision"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -276,7 +277,7 @@ func (r *Replica) supersede(lineages []uint64) error {
 func (r *Replica) superseded() error {
 	return advice.Format("stop the remaining nodes, and %v with all of them", advice.RecoverCluster()).On(&store.Error{
 		Code: store.Unavailable, Group: r.cfg.Group, Node: r.cfg.Node,
-		Msg: "the group was recovered from another node, and this replica has the history from before",
+		Reason: storeerr.Superseded, Msg: storeerr.SupersededMsg,
 	})
 }
 

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/sys/realtime"
 	"github.com/dialkv/dialkv/internal/sys/wake"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
@@ -85,11 +85,10 @@ func (f *freshness) proof() *time.Time {
 // tooStale returns the error for a read whose bound is exceeded. It contains the age that the last
 // proof had when the read began.
 func (f *freshness) tooStale(bound time.Duration, began time.Time, cause error) *store.Error {
-	e := &store.Error{
+	e := hint.StaleCP.On(&store.Error{
 		Code: store.TooStale, Cause: cause,
 		Msg: fmt.Sprintf("this replica's copy may be older than the bound of %v, because no leader has confirmed it", bound),
-		Try: hint.StaleCP.Try(),
-	}
+	})
 	if age, known := proofAge(f.proof(), began); known {
 		e.Msg = fmt.Sprintf("this replica's copy may be %v old, over the bound of %v, because no leader has confirmed it since", age.Round(time.Millisecond), bound)
 	}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -76,7 +76,7 @@ func (r *Replica) CheckLag(q store.Query, limit time.Duration) error {
 	case needsIndex && level == store.Bounded:
 		return r.fresh.tooStale(q.Bound, now, cause)
 	case needsIndex:
-		return &store.Error{Code: store.Unavailable, Msg: "this replica cannot prove in time that it is up to date", Cause: cause, Try: hint.NoLeaderQuorum.Try()}
+		return hint.NoLeaderQuorum.On(&store.Error{Code: store.Unavailable, Msg: "this replica cannot prove in time that it is up to date", Cause: cause})
 	}
 	after, err := seenIn(q.After)
 	if v := r.machine.Current(); err == nil && v != nil && !after.reachedBy(v) && !mutant.IgnoreSessionToken {

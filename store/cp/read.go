@@ -8,10 +8,10 @@ import (
 
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 )
@@ -368,11 +368,10 @@ func (s seen) check(v *kvstate.View) error {
 
 // notReceived returns the error of a read that cannot wait any longer for s.
 func (s seen) notReceived(cause error) *store.Error {
-	return &store.Error{
+	return hint.ReplicaBehind.On(&store.Error{
 		Code: store.SessionUnreachable, Cause: cause,
 		Msg: fmt.Sprintf("the session has seen %v, which this replica has not received", s),
-		Try: hint.ReplicaBehind.Try(),
-	}
+	})
 }
 
 func (s seen) String() string {

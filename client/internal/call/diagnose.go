@@ -6,8 +6,8 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -31,9 +31,9 @@ func (k *Call) diagnose(err error) error {
 		return err
 	}
 	e := *last
-	e.Msg, e.Try = k.reason(&e)
+	e.Msg = k.reason(&e)
 	if e.MaybeApplied() { // such a write must not simply be repeated
-		e.Try = last.Try
+		e.Try, e.Hint = last.Try, last.Hint
 	}
 	if e.Msg != last.Msg && last.Cause != nil {
 		e.Cause = fmt.Errorf("%s: %w", last.Msg, last.Cause)
@@ -41,9 +41,9 @@ func (k *Call) diagnose(err error) error {
 	return &e
 }
 
-// reason returns the most useful fact that the client knows about a failed call, and the hint for that fact, if any.
-// It may change the Node of the error to the one that the fact is about.
-func (k *Call) reason(last *store.Error) (why, try string) {
+// reason returns the most useful fact that the client knows about a failed call. It may give the error the hint
+// for that fact, and the Node that the fact is about.
+func (k *Call) reason(last *store.Error) string {
 	router, members, leader := k.Caller.Router, k.members(), k.route.namedLeader
 	responds := func(node string) bool {
 		return k.Caller.isLocal(node) || router.Addr(node) == "" || router.Rank(node) != health.Silent || k.Caller.Discovery.IsTaken(node)
@@ -62,32 +62,38 @@ func (k *Call) reason(last *store.Error) (why, try string) {
 	case len(members) == 0:
 	case r == nil && !responds(leader) && !k.Caller.OwnDial: // the address may be wrong for this client
 		last.Node = leader
-		return "the leader " + leader + " cannot be reached at " + router.Addr(leader), hint.NodeUnreachable.For(hint.Go)
+		hint.NodeUnreachable.On(last)
+		return "the leader " + leader + " cannot be reached at " + router.Addr(leader)
 	case r == nil && len(silent) == len(members) && len(members) > 1:
-		return who + " cannot reach any replica (" + evidence + ")", "kvctl cluster status, then start the nodes or repair the network"
+		last.Try = "kvctl cluster status, then start the nodes or repair the network"
+		return who + " cannot reach any replica (" + evidence + ")"
 	case lacksMajority && k.Caller.Local == nil: // a client is no replica, so it has no side
-		return fmt.Sprintf("%s, and the call needs %d of the %d replicas", evidence, len(members)/2+1, len(members)), k.majorityHint()
+		k.withMajorityHint(last)
+		return fmt.Sprintf("%s, and the call needs %d of the %d replicas", evidence, len(members)/2+1, len(members))
 	case lacksMajority:
-		return who + " cannot reach a majority (" + evidence + ")", k.majorityHint()
+		k.withMajorityHint(last)
+		return who + " cannot reach a majority (" + evidence + ")"
 	case r != nil && r.MaybeApplied() == last.MaybeApplied():
-		return r.Why(), r.Try
+		last.Try, last.Hint = r.Try, r.Hint
+		return r.Why()
 	case !responds(leader):
-		return who + " cannot reach the leader " + leader, last.Try
+		return who + " cannot reach the leader " + leader
 	case k.Reach == transport.Unanswered && (k.Wait.Err != nil || k.Name == "watch"):
-		return k.Node + " did not respond in time", last.Try
+		return k.Node + " did not respond in time"
 	}
-	return last.Msg, last.Try
+	return last.Msg
 }
 
-// majorityHint returns what a call without a majority can do instead.
-func (op *Operation) majorityHint() string {
+// withMajorityHint gives e the hint for a call without a majority, and returns e.
+func (op *Operation) withMajorityHint(e *store.Error) *store.Error {
 	switch {
 	case op.Caller.Local == nil: // it has tried all nodes
-		return "again when kvctl cluster status shows a majority of the nodes"
+		e.Try = "again when kvctl cluster status shows a majority of the nodes"
+		return e
 	case op.Level != store.LevelDefault && op.Keyspace.Mode == store.AP:
-		return hint.NoReadQuorum.For(hint.Go)
+		return hint.NoReadQuorum.On(e)
 	case op.Level != store.LevelDefault:
-		return hint.NoLeaderQuorum.For(hint.Go)
+		return hint.NoLeaderQuorum.On(e)
 	}
-	return hint.NoLeaderReached.For(hint.Go)
+	return hint.NoLeaderReached.On(e)
 }

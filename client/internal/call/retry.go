@@ -7,9 +7,9 @@ import (
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/admission"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -212,9 +212,8 @@ func asUnavailable(e *store.Error) *store.Error {
 	if e.Code != store.NotLeader {
 		return e
 	}
-	return &store.Error{
+	return hint.NoLeaderReached.On(&store.Error{
 		Code: store.Unavailable, Op: e.Op, Keyspace: e.Keyspace, Group: e.Group, Node: e.Node,
 		Msg: "no leader was found in time; the replicas are electing one, or lack a majority", Cause: errors.New(e.Error()),
-		Try: hint.NoLeaderReached.For(hint.Go),
-	}
+	})
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/sequence"
 	"github.com/dialkv/dialkv/internal/admission"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/shard"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -171,10 +171,9 @@ func (r *Router) learn(t shard.Topology) error {
 		want = shard.Incarnation{Cluster: cmp.Or(r.cfg.Cluster, t.Cluster), Epoch: t.Epoch}
 	}
 	if t.Incarnation() != want {
-		return OtherClusterError{&store.Error{
+		return OtherClusterError{hint.SeedsOfOneCluster.On(&store.Error{
 			Code: store.Unavailable, Node: t.Node, Msg: "the node belongs to " + t.Incarnation().Versus(want),
-			Try: hint.SeedsOfOneCluster.For(hint.Go),
-		}}
+		})}
 	}
 	if r.fetched.IsZero() {
 		r.entry = t.Node

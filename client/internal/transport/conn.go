@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -26,7 +27,6 @@ import (
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/oserr"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -129,14 +129,14 @@ func (cc *Conn) Unreachable(cause error) error {
 	switch {
 	case certs.Refused(cause):
 		out.Code, out.Msg = store.Unauthenticated, "this client and "+e.String()+" do not accept each other's certificates"
-		out.Try = hint.NeedsCertificate.For(hint.Go)
+		hint.NeedsCertificate.On(out)
 	case certs.Plain(cause):
 		out.Code, out.Msg, out.Cause = store.Unauthenticated, e.String()+" does not use TLS", nil
-		out.Try = hint.NodeWithoutTLS.For(hint.Go)
+		hint.NodeWithoutTLS.On(out)
 	case e.Seed == "":
 		if cc.pool.cfg.Sockets { // otherwise the address need not be that of a socket
 			out.Msg += " at " + cc.pool.cfg.Addr(e.Node)
-			out.Try = hint.NodeUnreachable.For(hint.Go)
+			hint.NodeUnreachable.On(out)
 		}
 		if oserr.Refused(cause) { // waiting longer would not help
 			out.Try = "start " + e.Node + ", or use another node; if it has exited, its log says why"
@@ -144,9 +144,9 @@ func (cc *Conn) Unreachable(cause error) error {
 	case !cc.pool.cfg.Sockets:
 	case oserr.Refused(cause):
 		out.Msg, out.Cause = "nothing listens at "+e.Seed, syscall.ECONNREFUSED // without the address, which is in the message
-		out.Try = hint.NothingListens.For(hint.Go)
+		hint.NothingListens.On(out)
 	case errors.Is(cause, ErrNoNode):
-		out.Try = hint.NotANode.For(hint.Go)
+		hint.NotANode.On(out)
 	default:
 		out.Try = "again; then see whether the address is right, the node runs, and the network lets you through"
 	}

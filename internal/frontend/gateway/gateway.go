@@ -14,11 +14,11 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/admission"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -149,7 +149,7 @@ func (s *Service) resume(r interface {
 	GetToken() []byte
 }) (*client.Session, error) {
 	if r.GetKeyspace() == contract.CatalogName {
-		return nil, &store.Error{Code: store.Denied, Keyspace: contract.CatalogName, Msg: "the catalog's keyspace is for nodes", Try: hint.ListKeyspaces.Try()}
+		return nil, hint.ListKeyspaces.On(&store.Error{Code: store.Denied, Keyspace: contract.CatalogName, Msg: "the catalog's keyspace is for nodes"})
 	}
 	if _, err := token.Decode(r.GetToken()); err != nil { // ResumeSession takes longer ones
 		return nil, err

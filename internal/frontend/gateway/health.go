@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/problem"
 )
 
 // Health is the health of a node as it sees itself.
@@ -20,6 +21,8 @@ type Health struct {
 	// Draining reports that the node serves and leads nothing any more.
 	Draining bool     `json:"draining,omitempty"`
 	Reasons  []string `json:"reasons"` // why it is not ready, in sentences
+	// Problems are the Reasons for programs.
+	Problems []problem.Problem `json:"problems,omitempty"`
 	// Groups are those that the node has, or should have.
 	Groups []GroupHealth `json:"groups"`
 }

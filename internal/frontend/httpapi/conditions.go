@@ -15,9 +15,9 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -206,7 +206,8 @@ func (c *call) writeIf(write writeFunc) (client.Result, error) {
 		item, err := c.keyspace.Get(ctx, c.key, client.In(c.session))
 		if err != nil {
 			e := storeerr.Copy(err)
-			e.Call.Name, e.Call.Write, e.Try = strings.ToLower(c.Method), true, hint.ForWrite(e.Try)
+			e.Call.Name, e.Call.Write = strings.ToLower(c.Method), true
+			hint.ForWrite(e)
 			return client.Result{}, e
 		}
 		if item.Proof.Role == replies.APRole {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -181,8 +181,8 @@ func errorText(err error) string {
 	}
 	e := protocol.Served(err)
 	text := kindOf(e) + " " + e.Error()
-	if try := hint.Translate(e.Try, hint.Redis); try != "" {
-		text = hint.Attach(strings.TrimSuffix(text, "."), try)
+	if try := hint.Word(e, hint.Redis); try != "" {
+		text = strings.TrimSuffix(text, ".") + "; try: " + try
 	}
 	return text
 }

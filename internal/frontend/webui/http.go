@@ -12,8 +12,8 @@ import (
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/frontend/jsonbody"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/web"
 )
@@ -208,7 +208,7 @@ type failure struct {
 
 func failureOf(err error) *failure {
 	e := protocol.Served(err)
-	return &failure{Code: e.Code, Message: err.Error(), Try: hint.Translate(e.Try, hint.Kvctl), MaybeApplied: e.MaybeApplied()}
+	return &failure{Code: e.Code, Message: err.Error(), Try: hint.Word(e, hint.Kvctl), MaybeApplied: e.MaybeApplied()}
 }
 
 func writeError(w http.ResponseWriter, status int, err error) {

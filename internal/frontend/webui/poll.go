@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/inside"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -150,7 +151,7 @@ func (p *Page) queryNodes(ctx context.Context, nodes []string) (clusterstate.Sta
 func nodeOf(n clusterstate.Node, f *kvpb.FaultsResponse) nodeState {
 	out := nodeState{ID: n.ID, State: n.State, Reasons: openCircuits(n.Status), SkewMS: float64(f.GetSkewNs()) / 1e6}
 	if n.State != clusterstate.Ready && n.State != clusterstate.Unreachable {
-		out.State, out.Reasons = "waiting", append(plainReasons(n.Status.GetReasons()), out.Reasons...)
+		out.State, out.Reasons = "waiting", append(plainReasons(protocol.ProblemsOf(n.Status)), out.Reasons...)
 	}
 	return out
 }

@@ -2,11 +2,11 @@ package webui
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/problem"
 )
 
 // This file replaces the internal names in the state of a cluster by words for students.
@@ -27,15 +27,13 @@ func describeLinks(rules []link.Rule, nodes []string, from string) string {
 	return cmp.Or(strings.Join(sentences, " "), "All links are healthy.")
 }
 
-var (
-	noLeader  = regexp.MustCompile(`^\S+ group \d+/\d+( has no leader|: no leader is known)$`)
-	groupName = regexp.MustCompile(` group \d+/\d+`)
-)
-
 // plainReasons returns the reasons why a node is not ready without the IDs of groups, each reason once.
-func plainReasons(reasons []string) (plain []string) {
-	for _, r := range reasons {
-		r = groupName.ReplaceAllString(noLeader.ReplaceAllString(r, "no leader is known"), "")
+func plainReasons(reasons []problem.Problem) (plain []string) {
+	for _, p := range reasons {
+		r := problem.Problem{Text: p.Keyspace + p.Text, Try: p.Try}.String()
+		if p.Kind == problem.NoLeader {
+			r = "no leader is known"
+		}
 		if !slices.Contains(plain, r) {
 			plain = append(plain, r)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/problem"
 )
 
 func TestLinksAreDescribedInSentences(t *testing.T) {
@@ -32,7 +33,11 @@ func TestLinksAreDescribedInSentences(t *testing.T) {
 }
 
 func TestReasonsNameNoGroups(t *testing.T) {
-	got := plainReasons([]string{"catalog group 1/0 has no leader", "orders group 2/0: no leader is known", "carts group 3/1: it has not started"})
+	got := plainReasons([]problem.Problem{
+		{Kind: problem.NoLeader, Keyspace: "catalog", Group: "1/0", Text: " has no leader"},
+		{Kind: problem.NoLeader, Keyspace: "orders", Group: "2/0", Text: ": no leader is known"},
+		{Keyspace: "carts", Group: "3/1", Text: ": it has not started"},
+	})
 	if want := []string{"no leader is known", "carts: it has not started"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -2,11 +2,11 @@ package clusterstate
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/text/format"
 )
 
@@ -61,25 +61,21 @@ func ListGroups(groups []GroupName) string {
 	return format.List(names)
 }
 
-// groupReason matches a reason of a node that is about one group: the keyspace, the ID, and the rest of the text.
-var groupReason = regexp.MustCompile(`(?s)^(\S+) group (\d+/\d+)(:? .*)$`)
-
 // Condense returns the reasons of a node for people. Reasons that say the same of several groups become one, and
 // follow the others.
-func (s State) Condense(reasons []string) (condensed []string) {
+func (s State) Condense(reasons []problem.Problem) (condensed []string) {
 	var statements []string
 	groups := make(map[string][]GroupName) // by statement
 	for _, reason := range reasons {
-		match := groupReason.FindStringSubmatch(reason)
-		if match == nil {
-			condensed = append(condensed, reason)
+		if reason.Group == "" {
+			condensed = append(condensed, reason.String())
 			continue
 		}
-		statement := match[3]
+		statement := problem.Problem{Text: reason.Text, Try: reason.Try}.String()
 		if groups[statement] == nil {
 			statements = append(statements, statement)
 		}
-		groups[statement] = append(groups[statement], s.GroupName(match[1], match[2]))
+		groups[statement] = append(groups[statement], s.GroupName(reason.Keyspace, reason.Group))
 	}
 	for _, statement := range statements {
 		subject := ListGroups(groups[statement])

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/problem"
 )
 
 func TestCondenseSaysEachReasonOnce(t *testing.T) {
@@ -21,7 +22,13 @@ func TestCondenseSaysEachReasonOnce(t *testing.T) {
 		"orders group 2/0: a|stock group 3/0: b":                                          "orders: a|stock group 3/0: b",
 		"a group 5/0: x|b group 6/0: x|c group 7/0: x|orders group 2/0: x|d group 8/0: x": "a group 5/0, b group 6/0, c group 7/0 and groups of 2 other keyspaces: x",
 	} {
-		if got := strings.Join(s.Condense(strings.Split(reasons, "|")), "|"); got != want {
+		list := problem.Plain(strings.Split(reasons, "|")...)
+		for i, p := range list {
+			if keyspace, rest, ok := strings.Cut(p.Text, " group "); ok {
+				list[i] = problem.Problem{Keyspace: keyspace, Group: rest[:3], Text: rest[3:]}
+			}
+		}
+		if got := strings.Join(s.Condense(list), "|"); got != want {
 			t.Errorf("%s:\n got %s\nwant %s", reasons, got, want)
 		}
 	}

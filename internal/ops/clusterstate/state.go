@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
@@ -52,7 +53,7 @@ const (
 )
 
 // DiskFull is the reason of a node that is down because it could not write.
-const DiskFull = "its disk is full"
+var DiskFull = problem.Problem{Kind: problem.DiskFull, Text: "its disk is full"}
 
 // LittleDisk is the free share of a disk below which kvctl warns.
 const LittleDisk = 0.10
@@ -86,7 +87,7 @@ type Node struct {
 	// Redundancy says whether the other nodes have its data. See AddPlacement.
 	Redundancy protocol.Redundancy `json:"-"`
 
-	Reasons []string             `json:"-"` // why it is not ready, or warnings of a ready node
+	Reasons []problem.Problem    `json:"-"` // why it is not ready, or warnings of a ready node
 	Status  *kvpb.StatusResponse `json:"-"` // nil if it did not answer
 }
 
@@ -188,7 +189,7 @@ func newNode(name string, s *kvpb.StatusResponse) Node {
 	self := s.GetSelf()
 	n := Node{
 		ID: name, State: Starting, PID: int(s.GetPid()), GRPC: self.GetAddr(), HTTP: self.GetAdmin(), Gossip: self.GetGossip(),
-		Zone: self.GetZone(), Drained: s.GetDraining(), Reasons: slices.Clone(s.GetReasons()), Status: s,
+		Zone: self.GetZone(), Drained: s.GetDraining(), Reasons: protocol.ProblemsOf(s), Status: s,
 	}
 	switch {
 	case s.GetReady():
@@ -200,9 +201,10 @@ func newNode(name string, s *kvpb.StatusResponse) Node {
 		if r.GetKeyspace() != contract.CatalogName {
 			n.Groups++
 		}
-		// The detail of a cp replica is that it has no leader, which its group shows.
-		if detail := r.GetDetail(); detail != "" && r.GetReady() && r.GetMode() == store.AP.String() && !slices.Contains(n.Reasons, detail) {
-			n.Reasons = append(n.Reasons, detail)
+		// The detail of a ready ap replica is about its clock. That of a cp replica is that it has no leader, which its group shows.
+		clock := problem.Problem{Kind: problem.WrongClock, Text: r.GetDetail()}
+		if clock.Text != "" && r.GetReady() && r.GetMode() == store.AP.String() && !slices.Contains(n.Reasons, clock) {
+			n.Reasons = append(n.Reasons, clock)
 		}
 	}
 	return n

@@ -30,6 +30,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
@@ -270,9 +271,9 @@ func (m *Memory) UnexpectedExit() error {
 // exitIsIntended reports whether a node has exited as docs/disaster-recovery.md describes: it was removed, a
 // recovery has left it behind, or the error matches a fault that was injected into its own disk.
 func exitIsIntended(err error, disk *diskFaults) bool {
-	mayBeDenied := disk.damaged.Load() || disk.copied.Load() || strings.Contains(err.Error(), "was removed from the cluster")
+	mayBeDenied := disk.damaged.Load() || disk.copied.Load() || errors.Is(err, storeerr.NodeRemoved)
 	return errors.Is(err, store.Denied) && mayBeDenied || errors.Is(err, store.Corrupt) && disk.damaged.Load() ||
-		strings.Contains(err.Error(), "recovered from another node")
+		errors.Is(err, storeerr.Superseded)
 }
 
 func (m *Memory) awaitReady(ctx context.Context, name string) error {

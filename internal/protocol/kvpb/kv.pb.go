@@ -393,7 +393,7 @@ func (x MigrateResponse_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MigrateResponse_Phase.Descriptor instead.
 func (MigrateResponse_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{60, 0}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{61, 0}
 }
 
 type ReadRequest struct {
@@ -2697,20 +2697,23 @@ func (x *Span) GetNotes() []*Span_Note {
 }
 
 type Error struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
-	Op            string                 `protobuf:"bytes,2,opt,name=op,proto3" json:"op,omitempty"`
-	Keyspace      string                 `protobuf:"bytes,3,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
-	Group         string                 `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"`
-	Node          string                 `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
-	Leader        string                 `protobuf:"bytes,6,opt,name=leader,proto3" json:"leader,omitempty"`
-	RetryAfterNs  int64                  `protobuf:"varint,7,opt,name=retry_after_ns,json=retryAfterNs,proto3" json:"retry_after_ns,omitempty"`
-	Msg           string                 `protobuf:"bytes,8,opt,name=msg,proto3" json:"msg,omitempty"`
-	Try           string                 `protobuf:"bytes,9,opt,name=try,proto3" json:"try,omitempty"`
-	Cause         string                 `protobuf:"bytes,10,opt,name=cause,proto3" json:"cause,omitempty"`
-	Reason        string                 `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"` // of store.Reason; releases up to 0.3.0 send none
-	Advice        string                 `protobuf:"bytes,12,opt,name=advice,proto3" json:"advice,omitempty"` // the steps that try names, in JSON; releases up to 3a9e800e send none
-	Gap           *Gap                   `protobuf:"bytes,13,opt,name=gap,proto3" json:"gap,omitempty"`       // of a watch that is Compacted; releases up to 0.4.0 send none
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Code         string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	Op           string                 `protobuf:"bytes,2,opt,name=op,proto3" json:"op,omitempty"`
+	Keyspace     string                 `protobuf:"bytes,3,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
+	Group        string                 `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"`
+	Node         string                 `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
+	Leader       string                 `protobuf:"bytes,6,opt,name=leader,proto3" json:"leader,omitempty"`
+	RetryAfterNs int64                  `protobuf:"varint,7,opt,name=retry_after_ns,json=retryAfterNs,proto3" json:"retry_after_ns,omitempty"`
+	Msg          string                 `protobuf:"bytes,8,opt,name=msg,proto3" json:"msg,omitempty"`
+	Try          string                 `protobuf:"bytes,9,opt,name=try,proto3" json:"try,omitempty"` // a next step, in the terms of kvctl
+	Cause        string                 `protobuf:"bytes,10,opt,name=cause,proto3" json:"cause,omitempty"`
+	Reason       string                 `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"` // of store.Reason
+	Advice       string                 `protobuf:"bytes,12,opt,name=advice,proto3" json:"advice,omitempty"` // the steps that try names, in JSON
+	Gap          *Gap                   `protobuf:"bytes,13,opt,name=gap,proto3" json:"gap,omitempty"`       // of a watch that is Compacted
+	// The ID and the arguments of try, if a client words it in its own terms. The ID never changes; try and msg may.
+	Hint          string   `protobuf:"bytes,14,opt,name=hint,proto3" json:"hint,omitempty"`
+	HintArgs      []string `protobuf:"bytes,15,rep,name=hint_args,json=hintArgs,proto3" json:"hint_args,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2832,6 +2835,20 @@ func (x *Error) GetAdvice() string {
 func (x *Error) GetGap() *Gap {
 	if x != nil {
 		return x.Gap
+	}
+	return nil
+}
+
+func (x *Error) GetHint() string {
+	if x != nil {
+		return x.Hint
+	}
+	return ""
+}
+
+func (x *Error) GetHintArgs() []string {
+	if x != nil {
+		return x.HintArgs
 	}
 	return nil
 }
@@ -5138,6 +5155,7 @@ type StatusResponse struct {
 	// By peer: how long ago a gossip probe of this node last failed, so that it suspected the peer.
 	SuspectedAgoNs map[string]int64 `protobuf:"bytes,60,rep,name=suspected_ago_ns,json=suspectedAgoNs,proto3" json:"suspected_ago_ns,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	RefutedAgoNs   int64            `protobuf:"varint,61,opt,name=refuted_ago_ns,json=refutedAgoNs,proto3" json:"refuted_ago_ns,omitempty"` // how long ago it last refuted a suspicion of itself; 0: never
+	Problems       []*Problem       `protobuf:"bytes,62,rep,name=problems,proto3" json:"problems,omitempty"`                                // the reasons, for programs
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -5403,6 +5421,91 @@ func (x *StatusResponse) GetRefutedAgoNs() int64 {
 	return 0
 }
 
+func (x *StatusResponse) GetProblems() []*Problem {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+// Problem is a reason why a node is not ready, or a warning.
+type Problem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // disk_full, no_leader, wrong_clock, or empty
+	// If it is about one group: the name of the keyspace, and the ID of the group. text then follows them in a sentence.
+	Keyspace      string `protobuf:"bytes,2,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
+	Group         string `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
+	Text          string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	Try           string `protobuf:"bytes,5,opt,name=try,proto3" json:"try,omitempty"` // a next step; optional
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Problem) Reset() {
+	*x = Problem{}
+	mi := &file_kv_v1_kv_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Problem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Problem) ProtoMessage() {}
+
+func (x *Problem) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Problem.ProtoReflect.Descriptor instead.
+func (*Problem) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *Problem) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Problem) GetKeyspace() string {
+	if x != nil {
+		return x.Keyspace
+	}
+	return ""
+}
+
+func (x *Problem) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *Problem) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Problem) GetTry() string {
+	if x != nil {
+		return x.Try
+	}
+	return ""
+}
+
 // DiskSpace describes the disk of a node, in bytes.
 type DiskSpace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5417,7 +5520,7 @@ type DiskSpace struct {
 
 func (x *DiskSpace) Reset() {
 	*x = DiskSpace{}
-	mi := &file_kv_v1_kv_proto_msgTypes[49]
+	mi := &file_kv_v1_kv_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5429,7 +5532,7 @@ func (x *DiskSpace) String() string {
 func (*DiskSpace) ProtoMessage() {}
 
 func (x *DiskSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[49]
+	mi := &file_kv_v1_kv_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5442,7 +5545,7 @@ func (x *DiskSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskSpace.ProtoReflect.Descriptor instead.
 func (*DiskSpace) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{49}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DiskSpace) GetSize() uint64 {
@@ -5521,7 +5624,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_kv_v1_kv_proto_msgTypes[50]
+	mi := &file_kv_v1_kv_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5533,7 +5636,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[50]
+	mi := &file_kv_v1_kv_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5546,7 +5649,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{50}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ReplicaStatus) GetGroup() string {
@@ -5736,7 +5839,7 @@ type Stalls struct {
 
 func (x *Stalls) Reset() {
 	*x = Stalls{}
-	mi := &file_kv_v1_kv_proto_msgTypes[51]
+	mi := &file_kv_v1_kv_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5748,7 +5851,7 @@ func (x *Stalls) String() string {
 func (*Stalls) ProtoMessage() {}
 
 func (x *Stalls) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[51]
+	mi := &file_kv_v1_kv_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5761,7 +5864,7 @@ func (x *Stalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stalls.ProtoReflect.Descriptor instead.
 func (*Stalls) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{51}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Stalls) GetCommitNs() int64 {
@@ -5796,7 +5899,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_kv_v1_kv_proto_msgTypes[52]
+	mi := &file_kv_v1_kv_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5808,7 +5911,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[52]
+	mi := &file_kv_v1_kv_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5821,7 +5924,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{52}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Member) GetName() string {
@@ -5858,7 +5961,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[53]
+	mi := &file_kv_v1_kv_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5870,7 +5973,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[53]
+	mi := &file_kv_v1_kv_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5883,7 +5986,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{53}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *JoinRequest) GetNode() *Node {
@@ -5936,7 +6039,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[54]
+	mi := &file_kv_v1_kv_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5948,7 +6051,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[54]
+	mi := &file_kv_v1_kv_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5961,7 +6064,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{54}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -6023,7 +6126,7 @@ type CreateKeyspaceRequest struct {
 
 func (x *CreateKeyspaceRequest) Reset() {
 	*x = CreateKeyspaceRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[55]
+	mi := &file_kv_v1_kv_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6035,7 +6138,7 @@ func (x *CreateKeyspaceRequest) String() string {
 func (*CreateKeyspaceRequest) ProtoMessage() {}
 
 func (x *CreateKeyspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[55]
+	mi := &file_kv_v1_kv_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6048,7 +6151,7 @@ func (x *CreateKeyspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyspaceRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyspaceRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{55}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CreateKeyspaceRequest) GetName() string {
@@ -6123,7 +6226,7 @@ type CreateKeyspaceResponse struct {
 
 func (x *CreateKeyspaceResponse) Reset() {
 	*x = CreateKeyspaceResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[56]
+	mi := &file_kv_v1_kv_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6135,7 +6238,7 @@ func (x *CreateKeyspaceResponse) String() string {
 func (*CreateKeyspaceResponse) ProtoMessage() {}
 
 func (x *CreateKeyspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[56]
+	mi := &file_kv_v1_kv_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6148,7 +6251,7 @@ func (x *CreateKeyspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyspaceResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyspaceResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{56}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CreateKeyspaceResponse) GetKeyspace() *Keyspace {
@@ -6176,7 +6279,7 @@ type AlterKeyspaceRequest struct {
 
 func (x *AlterKeyspaceRequest) Reset() {
 	*x = AlterKeyspaceRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[57]
+	mi := &file_kv_v1_kv_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6188,7 +6291,7 @@ func (x *AlterKeyspaceRequest) String() string {
 func (*AlterKeyspaceRequest) ProtoMessage() {}
 
 func (x *AlterKeyspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[57]
+	mi := &file_kv_v1_kv_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6201,7 +6304,7 @@ func (x *AlterKeyspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterKeyspaceRequest.ProtoReflect.Descriptor instead.
 func (*AlterKeyspaceRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{57}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *AlterKeyspaceRequest) GetName() string {
@@ -6256,7 +6359,7 @@ type AlterKeyspaceResponse struct {
 
 func (x *AlterKeyspaceResponse) Reset() {
 	*x = AlterKeyspaceResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[58]
+	mi := &file_kv_v1_kv_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6268,7 +6371,7 @@ func (x *AlterKeyspaceResponse) String() string {
 func (*AlterKeyspaceResponse) ProtoMessage() {}
 
 func (x *AlterKeyspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[58]
+	mi := &file_kv_v1_kv_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6281,7 +6384,7 @@ func (x *AlterKeyspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterKeyspaceResponse.ProtoReflect.Descriptor instead.
 func (*AlterKeyspaceResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{58}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *AlterKeyspaceResponse) GetKeyspace() *Keyspace {
@@ -6311,7 +6414,7 @@ type MigrateRequest struct {
 
 func (x *MigrateRequest) Reset() {
 	*x = MigrateRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[59]
+	mi := &file_kv_v1_kv_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6323,7 +6426,7 @@ func (x *MigrateRequest) String() string {
 func (*MigrateRequest) ProtoMessage() {}
 
 func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[59]
+	mi := &file_kv_v1_kv_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6336,7 +6439,7 @@ func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateRequest.ProtoReflect.Descriptor instead.
 func (*MigrateRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{59}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *MigrateRequest) GetName() string {
@@ -6389,7 +6492,7 @@ type MigrateResponse struct {
 
 func (x *MigrateResponse) Reset() {
 	*x = MigrateResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[60]
+	mi := &file_kv_v1_kv_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6401,7 +6504,7 @@ func (x *MigrateResponse) String() string {
 func (*MigrateResponse) ProtoMessage() {}
 
 func (x *MigrateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[60]
+	mi := &file_kv_v1_kv_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6414,7 +6517,7 @@ func (x *MigrateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateResponse.ProtoReflect.Descriptor instead.
 func (*MigrateResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{60}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *MigrateResponse) GetPhase() MigrateResponse_Phase {
@@ -6478,7 +6581,7 @@ type MigrationPlan struct {
 
 func (x *MigrationPlan) Reset() {
 	*x = MigrationPlan{}
-	mi := &file_kv_v1_kv_proto_msgTypes[61]
+	mi := &file_kv_v1_kv_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6490,7 +6593,7 @@ func (x *MigrationPlan) String() string {
 func (*MigrationPlan) ProtoMessage() {}
 
 func (x *MigrationPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[61]
+	mi := &file_kv_v1_kv_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6503,7 +6606,7 @@ func (x *MigrationPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrationPlan.ProtoReflect.Descriptor instead.
 func (*MigrationPlan) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{61}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *MigrationPlan) GetFrom() *Keyspace {
@@ -6545,7 +6648,7 @@ type MigrationSpace struct {
 
 func (x *MigrationSpace) Reset() {
 	*x = MigrationSpace{}
-	mi := &file_kv_v1_kv_proto_msgTypes[62]
+	mi := &file_kv_v1_kv_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6557,7 +6660,7 @@ func (x *MigrationSpace) String() string {
 func (*MigrationSpace) ProtoMessage() {}
 
 func (x *MigrationSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[62]
+	mi := &file_kv_v1_kv_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6570,7 +6673,7 @@ func (x *MigrationSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrationSpace.ProtoReflect.Descriptor instead.
 func (*MigrationSpace) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{62}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *MigrationSpace) GetNode() string {
@@ -6603,7 +6706,7 @@ type DeleteKeyspaceRequest struct {
 
 func (x *DeleteKeyspaceRequest) Reset() {
 	*x = DeleteKeyspaceRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[63]
+	mi := &file_kv_v1_kv_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6615,7 +6718,7 @@ func (x *DeleteKeyspaceRequest) String() string {
 func (*DeleteKeyspaceRequest) ProtoMessage() {}
 
 func (x *DeleteKeyspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[63]
+	mi := &file_kv_v1_kv_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6628,7 +6731,7 @@ func (x *DeleteKeyspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKeyspaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteKeyspaceRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{63}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DeleteKeyspaceRequest) GetName() string {
@@ -6646,7 +6749,7 @@ type DeleteKeyspaceResponse struct {
 
 func (x *DeleteKeyspaceResponse) Reset() {
 	*x = DeleteKeyspaceResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[64]
+	mi := &file_kv_v1_kv_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6658,7 +6761,7 @@ func (x *DeleteKeyspaceResponse) String() string {
 func (*DeleteKeyspaceResponse) ProtoMessage() {}
 
 func (x *DeleteKeyspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[64]
+	mi := &file_kv_v1_kv_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6671,7 +6774,7 @@ func (x *DeleteKeyspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKeyspaceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteKeyspaceResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{64}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{65}
 }
 
 type SetFaultsRequest struct {
@@ -6683,7 +6786,7 @@ type SetFaultsRequest struct {
 
 func (x *SetFaultsRequest) Reset() {
 	*x = SetFaultsRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[65]
+	mi := &file_kv_v1_kv_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6695,7 +6798,7 @@ func (x *SetFaultsRequest) String() string {
 func (*SetFaultsRequest) ProtoMessage() {}
 
 func (x *SetFaultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[65]
+	mi := &file_kv_v1_kv_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6708,7 +6811,7 @@ func (x *SetFaultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFaultsRequest.ProtoReflect.Descriptor instead.
 func (*SetFaultsRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{65}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SetFaultsRequest) GetRules() []*LinkRule {
@@ -6726,7 +6829,7 @@ type SetFaultsResponse struct {
 
 func (x *SetFaultsResponse) Reset() {
 	*x = SetFaultsResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[66]
+	mi := &file_kv_v1_kv_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6738,7 +6841,7 @@ func (x *SetFaultsResponse) String() string {
 func (*SetFaultsResponse) ProtoMessage() {}
 
 func (x *SetFaultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[66]
+	mi := &file_kv_v1_kv_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6751,7 +6854,7 @@ func (x *SetFaultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFaultsResponse.ProtoReflect.Descriptor instead.
 func (*SetFaultsResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{66}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{67}
 }
 
 type FaultsRequest struct {
@@ -6765,7 +6868,7 @@ type FaultsRequest struct {
 
 func (x *FaultsRequest) Reset() {
 	*x = FaultsRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[67]
+	mi := &file_kv_v1_kv_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6777,7 +6880,7 @@ func (x *FaultsRequest) String() string {
 func (*FaultsRequest) ProtoMessage() {}
 
 func (x *FaultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[67]
+	mi := &file_kv_v1_kv_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6790,7 +6893,7 @@ func (x *FaultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultsRequest.ProtoReflect.Descriptor instead.
 func (*FaultsRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{67}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *FaultsRequest) GetReach() string {
@@ -6814,7 +6917,7 @@ type FaultsResponse struct {
 
 func (x *FaultsResponse) Reset() {
 	*x = FaultsResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[68]
+	mi := &file_kv_v1_kv_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6826,7 +6929,7 @@ func (x *FaultsResponse) String() string {
 func (*FaultsResponse) ProtoMessage() {}
 
 func (x *FaultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[68]
+	mi := &file_kv_v1_kv_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6839,7 +6942,7 @@ func (x *FaultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultsResponse.ProtoReflect.Descriptor instead.
 func (*FaultsResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{68}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *FaultsResponse) GetRules() []*LinkRule {
@@ -6894,7 +6997,7 @@ type SlowDiskRequest struct {
 
 func (x *SlowDiskRequest) Reset() {
 	*x = SlowDiskRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[69]
+	mi := &file_kv_v1_kv_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6906,7 +7009,7 @@ func (x *SlowDiskRequest) String() string {
 func (*SlowDiskRequest) ProtoMessage() {}
 
 func (x *SlowDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[69]
+	mi := &file_kv_v1_kv_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6919,7 +7022,7 @@ func (x *SlowDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowDiskRequest.ProtoReflect.Descriptor instead.
 func (*SlowDiskRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{69}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SlowDiskRequest) GetSyncDelayNs() int64 {
@@ -6944,7 +7047,7 @@ type SlowDiskResponse struct {
 
 func (x *SlowDiskResponse) Reset() {
 	*x = SlowDiskResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[70]
+	mi := &file_kv_v1_kv_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6956,7 +7059,7 @@ func (x *SlowDiskResponse) String() string {
 func (*SlowDiskResponse) ProtoMessage() {}
 
 func (x *SlowDiskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[70]
+	mi := &file_kv_v1_kv_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6969,7 +7072,7 @@ func (x *SlowDiskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowDiskResponse.ProtoReflect.Descriptor instead.
 func (*SlowDiskResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{70}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{71}
 }
 
 type SkewRequest struct {
@@ -6981,7 +7084,7 @@ type SkewRequest struct {
 
 func (x *SkewRequest) Reset() {
 	*x = SkewRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[71]
+	mi := &file_kv_v1_kv_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6993,7 +7096,7 @@ func (x *SkewRequest) String() string {
 func (*SkewRequest) ProtoMessage() {}
 
 func (x *SkewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[71]
+	mi := &file_kv_v1_kv_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7006,7 +7109,7 @@ func (x *SkewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkewRequest.ProtoReflect.Descriptor instead.
 func (*SkewRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{71}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SkewRequest) GetAheadNs() int64 {
@@ -7024,7 +7127,7 @@ type SkewResponse struct {
 
 func (x *SkewResponse) Reset() {
 	*x = SkewResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[72]
+	mi := &file_kv_v1_kv_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7036,7 +7139,7 @@ func (x *SkewResponse) String() string {
 func (*SkewResponse) ProtoMessage() {}
 
 func (x *SkewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[72]
+	mi := &file_kv_v1_kv_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7049,7 +7152,7 @@ func (x *SkewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkewResponse.ProtoReflect.Descriptor instead.
 func (*SkewResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{72}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{73}
 }
 
 type LinkRule struct {
@@ -7069,7 +7172,7 @@ type LinkRule struct {
 
 func (x *LinkRule) Reset() {
 	*x = LinkRule{}
-	mi := &file_kv_v1_kv_proto_msgTypes[73]
+	mi := &file_kv_v1_kv_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7081,7 +7184,7 @@ func (x *LinkRule) String() string {
 func (*LinkRule) ProtoMessage() {}
 
 func (x *LinkRule) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[73]
+	mi := &file_kv_v1_kv_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7094,7 +7197,7 @@ func (x *LinkRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRule.ProtoReflect.Descriptor instead.
 func (*LinkRule) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{73}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *LinkRule) GetFrom() string {
@@ -7172,7 +7275,7 @@ type DumpRequest struct {
 
 func (x *DumpRequest) Reset() {
 	*x = DumpRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[74]
+	mi := &file_kv_v1_kv_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7184,7 +7287,7 @@ func (x *DumpRequest) String() string {
 func (*DumpRequest) ProtoMessage() {}
 
 func (x *DumpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[74]
+	mi := &file_kv_v1_kv_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7197,7 +7300,7 @@ func (x *DumpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpRequest.ProtoReflect.Descriptor instead.
 func (*DumpRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{74}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DumpRequest) GetKeyspaceId() uint64 {
@@ -7242,7 +7345,7 @@ type DumpResponse struct {
 
 func (x *DumpResponse) Reset() {
 	*x = DumpResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[75]
+	mi := &file_kv_v1_kv_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7254,7 +7357,7 @@ func (x *DumpResponse) String() string {
 func (*DumpResponse) ProtoMessage() {}
 
 func (x *DumpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[75]
+	mi := &file_kv_v1_kv_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7267,7 +7370,7 @@ func (x *DumpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpResponse.ProtoReflect.Descriptor instead.
 func (*DumpResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{75}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DumpResponse) GetItems() []*Item {
@@ -7322,7 +7425,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[76]
+	mi := &file_kv_v1_kv_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7334,7 +7437,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[76]
+	mi := &file_kv_v1_kv_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7347,7 +7450,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{76}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *InspectRequest) GetKeyspaceId() uint64 {
@@ -7387,7 +7490,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[77]
+	mi := &file_kv_v1_kv_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7399,7 +7502,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[77]
+	mi := &file_kv_v1_kv_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7412,7 +7515,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{77}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *InspectResponse) GetMode() string {
@@ -7513,7 +7616,7 @@ type InspectedEntry struct {
 
 func (x *InspectedEntry) Reset() {
 	*x = InspectedEntry{}
-	mi := &file_kv_v1_kv_proto_msgTypes[78]
+	mi := &file_kv_v1_kv_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7525,7 +7628,7 @@ func (x *InspectedEntry) String() string {
 func (*InspectedEntry) ProtoMessage() {}
 
 func (x *InspectedEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[78]
+	mi := &file_kv_v1_kv_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7538,7 +7641,7 @@ func (x *InspectedEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectedEntry.ProtoReflect.Descriptor instead.
 func (*InspectedEntry) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{78}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *InspectedEntry) GetIndex() uint64 {
@@ -7593,7 +7696,7 @@ type InspectedSibling struct {
 
 func (x *InspectedSibling) Reset() {
 	*x = InspectedSibling{}
-	mi := &file_kv_v1_kv_proto_msgTypes[79]
+	mi := &file_kv_v1_kv_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7605,7 +7708,7 @@ func (x *InspectedSibling) String() string {
 func (*InspectedSibling) ProtoMessage() {}
 
 func (x *InspectedSibling) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[79]
+	mi := &file_kv_v1_kv_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7618,7 +7721,7 @@ func (x *InspectedSibling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectedSibling.ProtoReflect.Descriptor instead.
 func (*InspectedSibling) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{79}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *InspectedSibling) GetDot() string {
@@ -7648,7 +7751,7 @@ type DigestRequest struct {
 
 func (x *DigestRequest) Reset() {
 	*x = DigestRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[80]
+	mi := &file_kv_v1_kv_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7660,7 +7763,7 @@ func (x *DigestRequest) String() string {
 func (*DigestRequest) ProtoMessage() {}
 
 func (x *DigestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[80]
+	mi := &file_kv_v1_kv_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7673,7 +7776,7 @@ func (x *DigestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DigestRequest.ProtoReflect.Descriptor instead.
 func (*DigestRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{80}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *DigestRequest) GetKeyspaceId() uint64 {
@@ -7724,7 +7827,7 @@ type DigestResponse struct {
 
 func (x *DigestResponse) Reset() {
 	*x = DigestResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[81]
+	mi := &file_kv_v1_kv_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7736,7 +7839,7 @@ func (x *DigestResponse) String() string {
 func (*DigestResponse) ProtoMessage() {}
 
 func (x *DigestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[81]
+	mi := &file_kv_v1_kv_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7749,7 +7852,7 @@ func (x *DigestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DigestResponse.ProtoReflect.Descriptor instead.
 func (*DigestResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{81}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DigestResponse) GetEntry() []byte {
@@ -7798,7 +7901,7 @@ type KeyDigest struct {
 
 func (x *KeyDigest) Reset() {
 	*x = KeyDigest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[82]
+	mi := &file_kv_v1_kv_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7810,7 +7913,7 @@ func (x *KeyDigest) String() string {
 func (*KeyDigest) ProtoMessage() {}
 
 func (x *KeyDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[82]
+	mi := &file_kv_v1_kv_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7823,7 +7926,7 @@ func (x *KeyDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyDigest.ProtoReflect.Descriptor instead.
 func (*KeyDigest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{82}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *KeyDigest) GetKey() []byte {
@@ -7858,7 +7961,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[83]
+	mi := &file_kv_v1_kv_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7870,7 +7973,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[83]
+	mi := &file_kv_v1_kv_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7883,7 +7986,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{83}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -7909,7 +8012,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[84]
+	mi := &file_kv_v1_kv_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7921,7 +8024,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[84]
+	mi := &file_kv_v1_kv_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7934,7 +8037,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{84}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *RemoveNodeResponse) GetMoved() []string {
@@ -7956,7 +8059,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[85]
+	mi := &file_kv_v1_kv_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7968,7 +8071,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[85]
+	mi := &file_kv_v1_kv_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7981,7 +8084,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{85}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *TransferLeaderRequest) GetKeyspaceId() uint64 {
@@ -8021,7 +8124,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[86]
+	mi := &file_kv_v1_kv_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8033,7 +8136,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[86]
+	mi := &file_kv_v1_kv_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8046,7 +8149,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{86}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *TransferLeaderResponse) GetLeader() string {
@@ -8064,7 +8167,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[87]
+	mi := &file_kv_v1_kv_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8076,7 +8179,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[87]
+	mi := &file_kv_v1_kv_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8089,7 +8192,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{87}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{88}
 }
 
 type DrainResponse struct {
@@ -8101,7 +8204,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[88]
+	mi := &file_kv_v1_kv_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8113,7 +8216,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[88]
+	mi := &file_kv_v1_kv_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8126,7 +8229,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{88}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *DrainResponse) GetMoved() uint32 {
@@ -8150,7 +8253,7 @@ type Balancing struct {
 
 func (x *Balancing) Reset() {
 	*x = Balancing{}
-	mi := &file_kv_v1_kv_proto_msgTypes[89]
+	mi := &file_kv_v1_kv_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8162,7 +8265,7 @@ func (x *Balancing) String() string {
 func (*Balancing) ProtoMessage() {}
 
 func (x *Balancing) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[89]
+	mi := &file_kv_v1_kv_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8175,7 +8278,7 @@ func (x *Balancing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Balancing.ProtoReflect.Descriptor instead.
 func (*Balancing) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{89}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Balancing) GetPaused() bool {
@@ -8228,7 +8331,7 @@ type SpaceShortage struct {
 
 func (x *SpaceShortage) Reset() {
 	*x = SpaceShortage{}
-	mi := &file_kv_v1_kv_proto_msgTypes[90]
+	mi := &file_kv_v1_kv_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8240,7 +8343,7 @@ func (x *SpaceShortage) String() string {
 func (*SpaceShortage) ProtoMessage() {}
 
 func (x *SpaceShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[90]
+	mi := &file_kv_v1_kv_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8253,7 +8356,7 @@ func (x *SpaceShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceShortage.ProtoReflect.Descriptor instead.
 func (*SpaceShortage) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{90}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SpaceShortage) GetNode() string {
@@ -8299,7 +8402,7 @@ type BalancePlanRequest struct {
 
 func (x *BalancePlanRequest) Reset() {
 	*x = BalancePlanRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[91]
+	mi := &file_kv_v1_kv_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8311,7 +8414,7 @@ func (x *BalancePlanRequest) String() string {
 func (*BalancePlanRequest) ProtoMessage() {}
 
 func (x *BalancePlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[91]
+	mi := &file_kv_v1_kv_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8324,7 +8427,7 @@ func (x *BalancePlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BalancePlanRequest.ProtoReflect.Descriptor instead.
 func (*BalancePlanRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{91}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{92}
 }
 
 type BalancePlanResponse struct {
@@ -8338,7 +8441,7 @@ type BalancePlanResponse struct {
 
 func (x *BalancePlanResponse) Reset() {
 	*x = BalancePlanResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[92]
+	mi := &file_kv_v1_kv_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8350,7 +8453,7 @@ func (x *BalancePlanResponse) String() string {
 func (*BalancePlanResponse) ProtoMessage() {}
 
 func (x *BalancePlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[92]
+	mi := &file_kv_v1_kv_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8363,7 +8466,7 @@ func (x *BalancePlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BalancePlanResponse.ProtoReflect.Descriptor instead.
 func (*BalancePlanResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{92}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *BalancePlanResponse) GetPaused() bool {
@@ -8399,7 +8502,7 @@ type ReplicaMove struct {
 
 func (x *ReplicaMove) Reset() {
 	*x = ReplicaMove{}
-	mi := &file_kv_v1_kv_proto_msgTypes[93]
+	mi := &file_kv_v1_kv_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8411,7 +8514,7 @@ func (x *ReplicaMove) String() string {
 func (*ReplicaMove) ProtoMessage() {}
 
 func (x *ReplicaMove) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[93]
+	mi := &file_kv_v1_kv_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8424,7 +8527,7 @@ func (x *ReplicaMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaMove.ProtoReflect.Descriptor instead.
 func (*ReplicaMove) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{93}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ReplicaMove) GetKeyspace() string {
@@ -8464,7 +8567,7 @@ type CancelRemovalRequest struct {
 
 func (x *CancelRemovalRequest) Reset() {
 	*x = CancelRemovalRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[94]
+	mi := &file_kv_v1_kv_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8476,7 +8579,7 @@ func (x *CancelRemovalRequest) String() string {
 func (*CancelRemovalRequest) ProtoMessage() {}
 
 func (x *CancelRemovalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[94]
+	mi := &file_kv_v1_kv_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8489,7 +8592,7 @@ func (x *CancelRemovalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRemovalRequest.ProtoReflect.Descriptor instead.
 func (*CancelRemovalRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{94}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *CancelRemovalRequest) GetNode() string {
@@ -8507,7 +8610,7 @@ type CancelRemovalResponse struct {
 
 func (x *CancelRemovalResponse) Reset() {
 	*x = CancelRemovalResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[95]
+	mi := &file_kv_v1_kv_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8519,7 +8622,7 @@ func (x *CancelRemovalResponse) String() string {
 func (*CancelRemovalResponse) ProtoMessage() {}
 
 func (x *CancelRemovalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[95]
+	mi := &file_kv_v1_kv_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8532,7 +8635,7 @@ func (x *CancelRemovalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRemovalResponse.ProtoReflect.Descriptor instead.
 func (*CancelRemovalResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{95}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{96}
 }
 
 type PlacementRequest struct {
@@ -8543,7 +8646,7 @@ type PlacementRequest struct {
 
 func (x *PlacementRequest) Reset() {
 	*x = PlacementRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[96]
+	mi := &file_kv_v1_kv_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8555,7 +8658,7 @@ func (x *PlacementRequest) String() string {
 func (*PlacementRequest) ProtoMessage() {}
 
 func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[96]
+	mi := &file_kv_v1_kv_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8568,7 +8671,7 @@ func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementRequest.ProtoReflect.Descriptor instead.
 func (*PlacementRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{96}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{97}
 }
 
 type PlacementResponse struct {
@@ -8581,7 +8684,7 @@ type PlacementResponse struct {
 
 func (x *PlacementResponse) Reset() {
 	*x = PlacementResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[97]
+	mi := &file_kv_v1_kv_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8593,7 +8696,7 @@ func (x *PlacementResponse) String() string {
 func (*PlacementResponse) ProtoMessage() {}
 
 func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[97]
+	mi := &file_kv_v1_kv_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8606,7 +8709,7 @@ func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResponse.ProtoReflect.Descriptor instead.
 func (*PlacementResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{97}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PlacementResponse) GetNodes() []*PlacedNode {
@@ -8633,7 +8736,7 @@ type PlacedNode struct {
 
 func (x *PlacedNode) Reset() {
 	*x = PlacedNode{}
-	mi := &file_kv_v1_kv_proto_msgTypes[98]
+	mi := &file_kv_v1_kv_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8645,7 +8748,7 @@ func (x *PlacedNode) String() string {
 func (*PlacedNode) ProtoMessage() {}
 
 func (x *PlacedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[98]
+	mi := &file_kv_v1_kv_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8658,7 +8761,7 @@ func (x *PlacedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacedNode.ProtoReflect.Descriptor instead.
 func (*PlacedNode) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{98}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *PlacedNode) GetName() string {
@@ -8688,7 +8791,7 @@ type PlacedKeyspace struct {
 
 func (x *PlacedKeyspace) Reset() {
 	*x = PlacedKeyspace{}
-	mi := &file_kv_v1_kv_proto_msgTypes[99]
+	mi := &file_kv_v1_kv_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8700,7 +8803,7 @@ func (x *PlacedKeyspace) String() string {
 func (*PlacedKeyspace) ProtoMessage() {}
 
 func (x *PlacedKeyspace) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[99]
+	mi := &file_kv_v1_kv_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8713,7 +8816,7 @@ func (x *PlacedKeyspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacedKeyspace.ProtoReflect.Descriptor instead.
 func (*PlacedKeyspace) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{99}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PlacedKeyspace) GetId() uint64 {
@@ -8763,7 +8866,7 @@ type PlacedGroup struct {
 
 func (x *PlacedGroup) Reset() {
 	*x = PlacedGroup{}
-	mi := &file_kv_v1_kv_proto_msgTypes[100]
+	mi := &file_kv_v1_kv_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8775,7 +8878,7 @@ func (x *PlacedGroup) String() string {
 func (*PlacedGroup) ProtoMessage() {}
 
 func (x *PlacedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[100]
+	mi := &file_kv_v1_kv_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8788,7 +8891,7 @@ func (x *PlacedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacedGroup.ProtoReflect.Descriptor instead.
 func (*PlacedGroup) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{100}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *PlacedGroup) GetMembers() []string {
@@ -8828,7 +8931,7 @@ type PauseBalancingRequest struct {
 
 func (x *PauseBalancingRequest) Reset() {
 	*x = PauseBalancingRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[101]
+	mi := &file_kv_v1_kv_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8840,7 +8943,7 @@ func (x *PauseBalancingRequest) String() string {
 func (*PauseBalancingRequest) ProtoMessage() {}
 
 func (x *PauseBalancingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[101]
+	mi := &file_kv_v1_kv_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8853,7 +8956,7 @@ func (x *PauseBalancingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseBalancingRequest.ProtoReflect.Descriptor instead.
 func (*PauseBalancingRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{101}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *PauseBalancingRequest) GetPaused() bool {
@@ -8871,7 +8974,7 @@ type PauseBalancingResponse struct {
 
 func (x *PauseBalancingResponse) Reset() {
 	*x = PauseBalancingResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[102]
+	mi := &file_kv_v1_kv_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8883,7 +8986,7 @@ func (x *PauseBalancingResponse) String() string {
 func (*PauseBalancingResponse) ProtoMessage() {}
 
 func (x *PauseBalancingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[102]
+	mi := &file_kv_v1_kv_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8896,7 +8999,7 @@ func (x *PauseBalancingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseBalancingResponse.ProtoReflect.Descriptor instead.
 func (*PauseBalancingResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{102}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{103}
 }
 
 type SaveSnapshotRequest struct {
@@ -8909,7 +9012,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[103]
+	mi := &file_kv_v1_kv_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8921,7 +9024,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[103]
+	mi := &file_kv_v1_kv_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8934,7 +9037,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{103}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *SaveSnapshotRequest) GetKeyspaceId() uint64 {
@@ -8964,7 +9067,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_kv_v1_kv_proto_msgTypes[104]
+	mi := &file_kv_v1_kv_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8976,7 +9079,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[104]
+	mi := &file_kv_v1_kv_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8989,7 +9092,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{104}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *SnapshotChunk) GetData() []byte {
@@ -9031,7 +9134,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[105]
+	mi := &file_kv_v1_kv_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9043,7 +9146,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[105]
+	mi := &file_kv_v1_kv_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9056,7 +9159,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{105}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *RestoreSnapshotResponse) GetEpoch() uint64 {
@@ -9088,7 +9191,7 @@ type AccessRequest struct {
 
 func (x *AccessRequest) Reset() {
 	*x = AccessRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[106]
+	mi := &file_kv_v1_kv_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9100,7 +9203,7 @@ func (x *AccessRequest) String() string {
 func (*AccessRequest) ProtoMessage() {}
 
 func (x *AccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[106]
+	mi := &file_kv_v1_kv_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9113,7 +9216,7 @@ func (x *AccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRequest.ProtoReflect.Descriptor instead.
 func (*AccessRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{106}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{107}
 }
 
 type AccessResponse struct {
@@ -9127,7 +9230,7 @@ type AccessResponse struct {
 
 func (x *AccessResponse) Reset() {
 	*x = AccessResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[107]
+	mi := &file_kv_v1_kv_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9139,7 +9242,7 @@ func (x *AccessResponse) String() string {
 func (*AccessResponse) ProtoMessage() {}
 
 func (x *AccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[107]
+	mi := &file_kv_v1_kv_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9152,7 +9255,7 @@ func (x *AccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessResponse.ProtoReflect.Descriptor instead.
 func (*AccessResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{107}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *AccessResponse) GetUsers() []*User {
@@ -9187,7 +9290,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_kv_v1_kv_proto_msgTypes[108]
+	mi := &file_kv_v1_kv_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9199,7 +9302,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[108]
+	mi := &file_kv_v1_kv_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9212,7 +9315,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{108}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *User) GetName() string {
@@ -9246,7 +9349,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_kv_v1_kv_proto_msgTypes[109]
+	mi := &file_kv_v1_kv_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9258,7 +9361,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[109]
+	mi := &file_kv_v1_kv_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9271,7 +9374,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{109}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Token) GetId() string {
@@ -9298,7 +9401,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_kv_v1_kv_proto_msgTypes[110]
+	mi := &file_kv_v1_kv_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9310,7 +9413,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[110]
+	mi := &file_kv_v1_kv_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9323,7 +9426,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{110}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Role) GetName() string {
@@ -9352,7 +9455,7 @@ type KeyRange struct {
 
 func (x *KeyRange) Reset() {
 	*x = KeyRange{}
-	mi := &file_kv_v1_kv_proto_msgTypes[111]
+	mi := &file_kv_v1_kv_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9364,7 +9467,7 @@ func (x *KeyRange) String() string {
 func (*KeyRange) ProtoMessage() {}
 
 func (x *KeyRange) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[111]
+	mi := &file_kv_v1_kv_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9377,7 +9480,7 @@ func (x *KeyRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyRange.ProtoReflect.Descriptor instead.
 func (*KeyRange) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{111}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *KeyRange) GetKeyspace() string {
@@ -9411,7 +9514,7 @@ type SetUserRequest struct {
 
 func (x *SetUserRequest) Reset() {
 	*x = SetUserRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[112]
+	mi := &file_kv_v1_kv_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9423,7 +9526,7 @@ func (x *SetUserRequest) String() string {
 func (*SetUserRequest) ProtoMessage() {}
 
 func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[112]
+	mi := &file_kv_v1_kv_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9436,7 +9539,7 @@ func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserRequest.ProtoReflect.Descriptor instead.
 func (*SetUserRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{112}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SetUserRequest) GetName() string {
@@ -9463,7 +9566,7 @@ type SetUserResponse struct {
 
 func (x *SetUserResponse) Reset() {
 	*x = SetUserResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[113]
+	mi := &file_kv_v1_kv_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9475,7 +9578,7 @@ func (x *SetUserResponse) String() string {
 func (*SetUserResponse) ProtoMessage() {}
 
 func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[113]
+	mi := &file_kv_v1_kv_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9488,7 +9591,7 @@ func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserResponse.ProtoReflect.Descriptor instead.
 func (*SetUserResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{113}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SetUserResponse) GetYou() string {
@@ -9507,7 +9610,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[114]
+	mi := &file_kv_v1_kv_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9519,7 +9622,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[114]
+	mi := &file_kv_v1_kv_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9532,7 +9635,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{114}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -9550,7 +9653,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[115]
+	mi := &file_kv_v1_kv_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9562,7 +9665,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[115]
+	mi := &file_kv_v1_kv_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9575,7 +9678,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{115}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{116}
 }
 
 type AddTokenRequest struct {
@@ -9587,7 +9690,7 @@ type AddTokenRequest struct {
 
 func (x *AddTokenRequest) Reset() {
 	*x = AddTokenRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[116]
+	mi := &file_kv_v1_kv_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9599,7 +9702,7 @@ func (x *AddTokenRequest) String() string {
 func (*AddTokenRequest) ProtoMessage() {}
 
 func (x *AddTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[116]
+	mi := &file_kv_v1_kv_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9612,7 +9715,7 @@ func (x *AddTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTokenRequest.ProtoReflect.Descriptor instead.
 func (*AddTokenRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{116}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *AddTokenRequest) GetUser() string {
@@ -9632,7 +9735,7 @@ type AddTokenResponse struct {
 
 func (x *AddTokenResponse) Reset() {
 	*x = AddTokenResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[117]
+	mi := &file_kv_v1_kv_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9644,7 +9747,7 @@ func (x *AddTokenResponse) String() string {
 func (*AddTokenResponse) ProtoMessage() {}
 
 func (x *AddTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[117]
+	mi := &file_kv_v1_kv_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9657,7 +9760,7 @@ func (x *AddTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTokenResponse.ProtoReflect.Descriptor instead.
 func (*AddTokenResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{117}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *AddTokenResponse) GetId() string {
@@ -9684,7 +9787,7 @@ type RevokeTokenRequest struct {
 
 func (x *RevokeTokenRequest) Reset() {
 	*x = RevokeTokenRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[118]
+	mi := &file_kv_v1_kv_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9696,7 +9799,7 @@ func (x *RevokeTokenRequest) String() string {
 func (*RevokeTokenRequest) ProtoMessage() {}
 
 func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[118]
+	mi := &file_kv_v1_kv_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9709,7 +9812,7 @@ func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokenRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{118}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *RevokeTokenRequest) GetUser() string {
@@ -9734,7 +9837,7 @@ type RevokeTokenResponse struct {
 
 func (x *RevokeTokenResponse) Reset() {
 	*x = RevokeTokenResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[119]
+	mi := &file_kv_v1_kv_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9746,7 +9849,7 @@ func (x *RevokeTokenResponse) String() string {
 func (*RevokeTokenResponse) ProtoMessage() {}
 
 func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[119]
+	mi := &file_kv_v1_kv_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9759,7 +9862,7 @@ func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeTokenResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{119}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{120}
 }
 
 type GrantRequest struct {
@@ -9772,7 +9875,7 @@ type GrantRequest struct {
 
 func (x *GrantRequest) Reset() {
 	*x = GrantRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[120]
+	mi := &file_kv_v1_kv_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9784,7 +9887,7 @@ func (x *GrantRequest) String() string {
 func (*GrantRequest) ProtoMessage() {}
 
 func (x *GrantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[120]
+	mi := &file_kv_v1_kv_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9797,7 +9900,7 @@ func (x *GrantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantRequest.ProtoReflect.Descriptor instead.
 func (*GrantRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{120}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *GrantRequest) GetRole() string {
@@ -9822,7 +9925,7 @@ type GrantResponse struct {
 
 func (x *GrantResponse) Reset() {
 	*x = GrantResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[121]
+	mi := &file_kv_v1_kv_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9834,7 +9937,7 @@ func (x *GrantResponse) String() string {
 func (*GrantResponse) ProtoMessage() {}
 
 func (x *GrantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[121]
+	mi := &file_kv_v1_kv_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9847,7 +9950,7 @@ func (x *GrantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantResponse.ProtoReflect.Descriptor instead.
 func (*GrantResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{121}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{122}
 }
 
 type GossipKeys struct {
@@ -9860,7 +9963,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_kv_v1_kv_proto_msgTypes[122]
+	mi := &file_kv_v1_kv_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9872,7 +9975,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[122]
+	mi := &file_kv_v1_kv_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9885,7 +9988,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{122}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *GossipKeys) GetNumber() uint64 {
@@ -9910,7 +10013,7 @@ type GossipKeysRequest struct {
 
 func (x *GossipKeysRequest) Reset() {
 	*x = GossipKeysRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[123]
+	mi := &file_kv_v1_kv_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9922,7 +10025,7 @@ func (x *GossipKeysRequest) String() string {
 func (*GossipKeysRequest) ProtoMessage() {}
 
 func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[123]
+	mi := &file_kv_v1_kv_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9935,7 +10038,7 @@ func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*GossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{123}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{124}
 }
 
 type GossipKeysResponse struct {
@@ -9947,7 +10050,7 @@ type GossipKeysResponse struct {
 
 func (x *GossipKeysResponse) Reset() {
 	*x = GossipKeysResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[124]
+	mi := &file_kv_v1_kv_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9959,7 +10062,7 @@ func (x *GossipKeysResponse) String() string {
 func (*GossipKeysResponse) ProtoMessage() {}
 
 func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[124]
+	mi := &file_kv_v1_kv_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9972,7 +10075,7 @@ func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysResponse.ProtoReflect.Descriptor instead.
 func (*GossipKeysResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{124}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *GossipKeysResponse) GetGossip() *GossipKeys {
@@ -9991,7 +10094,7 @@ type RotateGossipKeyRequest struct {
 
 func (x *RotateGossipKeyRequest) Reset() {
 	*x = RotateGossipKeyRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[125]
+	mi := &file_kv_v1_kv_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10003,7 +10106,7 @@ func (x *RotateGossipKeyRequest) String() string {
 func (*RotateGossipKeyRequest) ProtoMessage() {}
 
 func (x *RotateGossipKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[125]
+	mi := &file_kv_v1_kv_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10016,7 +10119,7 @@ func (x *RotateGossipKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateGossipKeyRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{125}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *RotateGossipKeyRequest) GetResume() bool {
@@ -10037,7 +10140,7 @@ type RotateGossipKeyResponse struct {
 
 func (x *RotateGossipKeyResponse) Reset() {
 	*x = RotateGossipKeyResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[126]
+	mi := &file_kv_v1_kv_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10049,7 +10152,7 @@ func (x *RotateGossipKeyResponse) String() string {
 func (*RotateGossipKeyResponse) ProtoMessage() {}
 
 func (x *RotateGossipKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[126]
+	mi := &file_kv_v1_kv_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10062,7 +10165,7 @@ func (x *RotateGossipKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateGossipKeyResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{126}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *RotateGossipKeyResponse) GetNumber() uint64 {
@@ -10094,7 +10197,7 @@ type OpenPageRequest struct {
 
 func (x *OpenPageRequest) Reset() {
 	*x = OpenPageRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[127]
+	mi := &file_kv_v1_kv_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10106,7 +10209,7 @@ func (x *OpenPageRequest) String() string {
 func (*OpenPageRequest) ProtoMessage() {}
 
 func (x *OpenPageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[127]
+	mi := &file_kv_v1_kv_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10119,7 +10222,7 @@ func (x *OpenPageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenPageRequest.ProtoReflect.Descriptor instead.
 func (*OpenPageRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{127}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{128}
 }
 
 type OpenPageResponse struct {
@@ -10132,7 +10235,7 @@ type OpenPageResponse struct {
 
 func (x *OpenPageResponse) Reset() {
 	*x = OpenPageResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[128]
+	mi := &file_kv_v1_kv_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10144,7 +10247,7 @@ func (x *OpenPageResponse) String() string {
 func (*OpenPageResponse) ProtoMessage() {}
 
 func (x *OpenPageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[128]
+	mi := &file_kv_v1_kv_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10157,7 +10260,7 @@ func (x *OpenPageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenPageResponse.ProtoReflect.Descriptor instead.
 func (*OpenPageResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{128}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *OpenPageResponse) GetUrl() string {
@@ -10183,7 +10286,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[129]
+	mi := &file_kv_v1_kv_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10195,7 +10298,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[129]
+	mi := &file_kv_v1_kv_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10208,7 +10311,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{129}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *FinishUpgradeRequest) GetDryRun() bool {
@@ -10231,7 +10334,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[130]
+	mi := &file_kv_v1_kv_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10243,7 +10346,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[130]
+	mi := &file_kv_v1_kv_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10256,7 +10359,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{130}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *FinishUpgradeResponse) GetFormat() Format {
@@ -10307,7 +10410,7 @@ type NodeFormat struct {
 
 func (x *NodeFormat) Reset() {
 	*x = NodeFormat{}
-	mi := &file_kv_v1_kv_proto_msgTypes[131]
+	mi := &file_kv_v1_kv_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10319,7 +10422,7 @@ func (x *NodeFormat) String() string {
 func (*NodeFormat) ProtoMessage() {}
 
 func (x *NodeFormat) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[131]
+	mi := &file_kv_v1_kv_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10332,7 +10435,7 @@ func (x *NodeFormat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeFormat.ProtoReflect.Descriptor instead.
 func (*NodeFormat) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{131}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *NodeFormat) GetNode() string {
@@ -10378,7 +10481,7 @@ type CheckLinksRequest struct {
 
 func (x *CheckLinksRequest) Reset() {
 	*x = CheckLinksRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[132]
+	mi := &file_kv_v1_kv_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10390,7 +10493,7 @@ func (x *CheckLinksRequest) String() string {
 func (*CheckLinksRequest) ProtoMessage() {}
 
 func (x *CheckLinksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[132]
+	mi := &file_kv_v1_kv_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10403,7 +10506,7 @@ func (x *CheckLinksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckLinksRequest.ProtoReflect.Descriptor instead.
 func (*CheckLinksRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{132}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{133}
 }
 
 type CheckLinksResponse struct {
@@ -10415,7 +10518,7 @@ type CheckLinksResponse struct {
 
 func (x *CheckLinksResponse) Reset() {
 	*x = CheckLinksResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[133]
+	mi := &file_kv_v1_kv_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10427,7 +10530,7 @@ func (x *CheckLinksResponse) String() string {
 func (*CheckLinksResponse) ProtoMessage() {}
 
 func (x *CheckLinksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[133]
+	mi := &file_kv_v1_kv_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10440,7 +10543,7 @@ func (x *CheckLinksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckLinksResponse.ProtoReflect.Descriptor instead.
 func (*CheckLinksResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{133}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *CheckLinksResponse) GetBroken() []*BrokenLink {
@@ -10464,7 +10567,7 @@ type BrokenLink struct {
 
 func (x *BrokenLink) Reset() {
 	*x = BrokenLink{}
-	mi := &file_kv_v1_kv_proto_msgTypes[134]
+	mi := &file_kv_v1_kv_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10476,7 +10579,7 @@ func (x *BrokenLink) String() string {
 func (*BrokenLink) ProtoMessage() {}
 
 func (x *BrokenLink) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[134]
+	mi := &file_kv_v1_kv_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10489,7 +10592,7 @@ func (x *BrokenLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokenLink.ProtoReflect.Descriptor instead.
 func (*BrokenLink) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{134}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *BrokenLink) GetNode() string {
@@ -10537,7 +10640,7 @@ type Span_Attribute struct {
 
 func (x *Span_Attribute) Reset() {
 	*x = Span_Attribute{}
-	mi := &file_kv_v1_kv_proto_msgTypes[135]
+	mi := &file_kv_v1_kv_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10549,7 +10652,7 @@ func (x *Span_Attribute) String() string {
 func (*Span_Attribute) ProtoMessage() {}
 
 func (x *Span_Attribute) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[135]
+	mi := &file_kv_v1_kv_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10590,7 +10693,7 @@ type Span_Note struct {
 
 func (x *Span_Note) Reset() {
 	*x = Span_Note{}
-	mi := &file_kv_v1_kv_proto_msgTypes[136]
+	mi := &file_kv_v1_kv_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10602,7 +10705,7 @@ func (x *Span_Note) String() string {
 func (*Span_Note) ProtoMessage() {}
 
 func (x *Span_Note) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[136]
+	mi := &file_kv_v1_kv_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10910,7 +11013,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\bafter_ns\x18\x02 \x01(\x03R\aafterNs\x12<\n" +
 	"\n" +
 	"attributes\x18\x03 \x03(\v2\x1c.dialkv.kv.v1.Span.AttributeR\n" +
-	"attributes\"\xbe\x02\n" +
+	"attributes\"\xef\x02\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x0e\n" +
 	"\x02op\x18\x02 \x01(\tR\x02op\x12\x1a\n" +
@@ -10925,7 +11028,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	" \x01(\tR\x05cause\x12\x16\n" +
 	"\x06reason\x18\v \x01(\tR\x06reason\x12\x16\n" +
 	"\x06advice\x18\f \x01(\tR\x06advice\x12#\n" +
-	"\x03gap\x18\r \x01(\v2\x11.dialkv.kv.v1.GapR\x03gap\"7\n" +
+	"\x03gap\x18\r \x01(\v2\x11.dialkv.kv.v1.GapR\x03gap\x12\x12\n" +
+	"\x04hint\x18\x0e \x01(\tR\x04hint\x12\x1b\n" +
+	"\thint_args\x18\x0f \x03(\tR\bhintArgs\"7\n" +
 	"\x03Gap\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x14\n" +
 	"\x05entry\x18\x02 \x01(\fR\x05entry\"\x9a\x02\n" +
@@ -11131,8 +11236,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vgroup_sizes\x18\x01 \x01(\bR\n" +
 	"groupSizes\x12\x1f\n" +
 	"\vknown_sizes\x18\x02 \x01(\x06R\n" +
-	"knownSizes\"\xce\n" +
-	"\n" +
+	"knownSizes\"\x81\v\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
@@ -11169,13 +11273,20 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\fmemory_bytes\x182 \x01(\x04R\vmemoryBytes\x12*\n" +
 	"\x11memory_data_bytes\x183 \x01(\x04R\x0fmemoryDataBytes\x12Z\n" +
 	"\x10suspected_ago_ns\x18< \x03(\v20.dialkv.kv.v1.StatusResponse.SuspectedAgoNsEntryR\x0esuspectedAgoNs\x12$\n" +
-	"\x0erefuted_ago_ns\x18= \x01(\x03R\frefutedAgoNs\x1a=\n" +
+	"\x0erefuted_ago_ns\x18= \x01(\x03R\frefutedAgoNs\x121\n" +
+	"\bproblems\x18> \x03(\v2\x15.dialkv.kv.v1.ProblemR\bproblems\x1a=\n" +
 	"\x0fGroupSizesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\x1aA\n" +
 	"\x13SuspectedAgoNsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x88\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"u\n" +
+	"\aProblem\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1a\n" +
+	"\bkeyspace\x18\x02 \x01(\tR\bkeyspace\x12\x14\n" +
+	"\x05group\x18\x03 \x01(\tR\x05group\x12\x12\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\x12\x10\n" +
+	"\x03try\x18\x05 \x01(\tR\x03try\"\x88\x01\n" +
 	"\tDiskSpace\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x04R\x04size\x12\x12\n" +
 	"\x04free\x18\x02 \x01(\x04R\x04free\x12\x18\n" +
@@ -11665,7 +11776,7 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 }
 
 var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 142)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 143)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(Op)(0),                         // 0: dialkv.kv.v1.Op
 	(Format)(0),                     // 1: dialkv.kv.v1.Format
@@ -11722,99 +11833,100 @@ var file_kv_v1_kv_proto_goTypes = []any{
 	(*StreamFrame)(nil),             // 52: dialkv.kv.v1.StreamFrame
 	(*StatusRequest)(nil),           // 53: dialkv.kv.v1.StatusRequest
 	(*StatusResponse)(nil),          // 54: dialkv.kv.v1.StatusResponse
-	(*DiskSpace)(nil),               // 55: dialkv.kv.v1.DiskSpace
-	(*ReplicaStatus)(nil),           // 56: dialkv.kv.v1.ReplicaStatus
-	(*Stalls)(nil),                  // 57: dialkv.kv.v1.Stalls
-	(*Member)(nil),                  // 58: dialkv.kv.v1.Member
-	(*JoinRequest)(nil),             // 59: dialkv.kv.v1.JoinRequest
-	(*JoinResponse)(nil),            // 60: dialkv.kv.v1.JoinResponse
-	(*CreateKeyspaceRequest)(nil),   // 61: dialkv.kv.v1.CreateKeyspaceRequest
-	(*CreateKeyspaceResponse)(nil),  // 62: dialkv.kv.v1.CreateKeyspaceResponse
-	(*AlterKeyspaceRequest)(nil),    // 63: dialkv.kv.v1.AlterKeyspaceRequest
-	(*AlterKeyspaceResponse)(nil),   // 64: dialkv.kv.v1.AlterKeyspaceResponse
-	(*MigrateRequest)(nil),          // 65: dialkv.kv.v1.MigrateRequest
-	(*MigrateResponse)(nil),         // 66: dialkv.kv.v1.MigrateResponse
-	(*MigrationPlan)(nil),           // 67: dialkv.kv.v1.MigrationPlan
-	(*MigrationSpace)(nil),          // 68: dialkv.kv.v1.MigrationSpace
-	(*DeleteKeyspaceRequest)(nil),   // 69: dialkv.kv.v1.DeleteKeyspaceRequest
-	(*DeleteKeyspaceResponse)(nil),  // 70: dialkv.kv.v1.DeleteKeyspaceResponse
-	(*SetFaultsRequest)(nil),        // 71: dialkv.kv.v1.SetFaultsRequest
-	(*SetFaultsResponse)(nil),       // 72: dialkv.kv.v1.SetFaultsResponse
-	(*FaultsRequest)(nil),           // 73: dialkv.kv.v1.FaultsRequest
-	(*FaultsResponse)(nil),          // 74: dialkv.kv.v1.FaultsResponse
-	(*SlowDiskRequest)(nil),         // 75: dialkv.kv.v1.SlowDiskRequest
-	(*SlowDiskResponse)(nil),        // 76: dialkv.kv.v1.SlowDiskResponse
-	(*SkewRequest)(nil),             // 77: dialkv.kv.v1.SkewRequest
-	(*SkewResponse)(nil),            // 78: dialkv.kv.v1.SkewResponse
-	(*LinkRule)(nil),                // 79: dialkv.kv.v1.LinkRule
-	(*DumpRequest)(nil),             // 80: dialkv.kv.v1.DumpRequest
-	(*DumpResponse)(nil),            // 81: dialkv.kv.v1.DumpResponse
-	(*InspectRequest)(nil),          // 82: dialkv.kv.v1.InspectRequest
-	(*InspectResponse)(nil),         // 83: dialkv.kv.v1.InspectResponse
-	(*InspectedEntry)(nil),          // 84: dialkv.kv.v1.InspectedEntry
-	(*InspectedSibling)(nil),        // 85: dialkv.kv.v1.InspectedSibling
-	(*DigestRequest)(nil),           // 86: dialkv.kv.v1.DigestRequest
-	(*DigestResponse)(nil),          // 87: dialkv.kv.v1.DigestResponse
-	(*KeyDigest)(nil),               // 88: dialkv.kv.v1.KeyDigest
-	(*RemoveNodeRequest)(nil),       // 89: dialkv.kv.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),      // 90: dialkv.kv.v1.RemoveNodeResponse
-	(*TransferLeaderRequest)(nil),   // 91: dialkv.kv.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),  // 92: dialkv.kv.v1.TransferLeaderResponse
-	(*DrainRequest)(nil),            // 93: dialkv.kv.v1.DrainRequest
-	(*DrainResponse)(nil),           // 94: dialkv.kv.v1.DrainResponse
-	(*Balancing)(nil),               // 95: dialkv.kv.v1.Balancing
-	(*SpaceShortage)(nil),           // 96: dialkv.kv.v1.SpaceShortage
-	(*BalancePlanRequest)(nil),      // 97: dialkv.kv.v1.BalancePlanRequest
-	(*BalancePlanResponse)(nil),     // 98: dialkv.kv.v1.BalancePlanResponse
-	(*ReplicaMove)(nil),             // 99: dialkv.kv.v1.ReplicaMove
-	(*CancelRemovalRequest)(nil),    // 100: dialkv.kv.v1.CancelRemovalRequest
-	(*CancelRemovalResponse)(nil),   // 101: dialkv.kv.v1.CancelRemovalResponse
-	(*PlacementRequest)(nil),        // 102: dialkv.kv.v1.PlacementRequest
-	(*PlacementResponse)(nil),       // 103: dialkv.kv.v1.PlacementResponse
-	(*PlacedNode)(nil),              // 104: dialkv.kv.v1.PlacedNode
-	(*PlacedKeyspace)(nil),          // 105: dialkv.kv.v1.PlacedKeyspace
-	(*PlacedGroup)(nil),             // 106: dialkv.kv.v1.PlacedGroup
-	(*PauseBalancingRequest)(nil),   // 107: dialkv.kv.v1.PauseBalancingRequest
-	(*PauseBalancingResponse)(nil),  // 108: dialkv.kv.v1.PauseBalancingResponse
-	(*SaveSnapshotRequest)(nil),     // 109: dialkv.kv.v1.SaveSnapshotRequest
-	(*SnapshotChunk)(nil),           // 110: dialkv.kv.v1.SnapshotChunk
-	(*RestoreSnapshotResponse)(nil), // 111: dialkv.kv.v1.RestoreSnapshotResponse
-	(*AccessRequest)(nil),           // 112: dialkv.kv.v1.AccessRequest
-	(*AccessResponse)(nil),          // 113: dialkv.kv.v1.AccessResponse
-	(*User)(nil),                    // 114: dialkv.kv.v1.User
-	(*Token)(nil),                   // 115: dialkv.kv.v1.Token
-	(*Role)(nil),                    // 116: dialkv.kv.v1.Role
-	(*KeyRange)(nil),                // 117: dialkv.kv.v1.KeyRange
-	(*SetUserRequest)(nil),          // 118: dialkv.kv.v1.SetUserRequest
-	(*SetUserResponse)(nil),         // 119: dialkv.kv.v1.SetUserResponse
-	(*RemoveUserRequest)(nil),       // 120: dialkv.kv.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),      // 121: dialkv.kv.v1.RemoveUserResponse
-	(*AddTokenRequest)(nil),         // 122: dialkv.kv.v1.AddTokenRequest
-	(*AddTokenResponse)(nil),        // 123: dialkv.kv.v1.AddTokenResponse
-	(*RevokeTokenRequest)(nil),      // 124: dialkv.kv.v1.RevokeTokenRequest
-	(*RevokeTokenResponse)(nil),     // 125: dialkv.kv.v1.RevokeTokenResponse
-	(*GrantRequest)(nil),            // 126: dialkv.kv.v1.GrantRequest
-	(*GrantResponse)(nil),           // 127: dialkv.kv.v1.GrantResponse
-	(*GossipKeys)(nil),              // 128: dialkv.kv.v1.GossipKeys
-	(*GossipKeysRequest)(nil),       // 129: dialkv.kv.v1.GossipKeysRequest
-	(*GossipKeysResponse)(nil),      // 130: dialkv.kv.v1.GossipKeysResponse
-	(*RotateGossipKeyRequest)(nil),  // 131: dialkv.kv.v1.RotateGossipKeyRequest
-	(*RotateGossipKeyResponse)(nil), // 132: dialkv.kv.v1.RotateGossipKeyResponse
-	(*OpenPageRequest)(nil),         // 133: dialkv.kv.v1.OpenPageRequest
-	(*OpenPageResponse)(nil),        // 134: dialkv.kv.v1.OpenPageResponse
-	(*FinishUpgradeRequest)(nil),    // 135: dialkv.kv.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),   // 136: dialkv.kv.v1.FinishUpgradeResponse
-	(*NodeFormat)(nil),              // 137: dialkv.kv.v1.NodeFormat
-	(*CheckLinksRequest)(nil),       // 138: dialkv.kv.v1.CheckLinksRequest
-	(*CheckLinksResponse)(nil),      // 139: dialkv.kv.v1.CheckLinksResponse
-	(*BrokenLink)(nil),              // 140: dialkv.kv.v1.BrokenLink
-	(*Span_Attribute)(nil),          // 141: dialkv.kv.v1.Span.Attribute
-	(*Span_Note)(nil),               // 142: dialkv.kv.v1.Span.Note
-	nil,                             // 143: dialkv.kv.v1.StatusResponse.GroupSizesEntry
-	nil,                             // 144: dialkv.kv.v1.StatusResponse.SuspectedAgoNsEntry
-	nil,                             // 145: dialkv.kv.v1.ReplicaStatus.BacklogEntry
-	nil,                             // 146: dialkv.kv.v1.Stalls.PeerNsEntry
-	nil,                             // 147: dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	(*Problem)(nil),                 // 55: dialkv.kv.v1.Problem
+	(*DiskSpace)(nil),               // 56: dialkv.kv.v1.DiskSpace
+	(*ReplicaStatus)(nil),           // 57: dialkv.kv.v1.ReplicaStatus
+	(*Stalls)(nil),                  // 58: dialkv.kv.v1.Stalls
+	(*Member)(nil),                  // 59: dialkv.kv.v1.Member
+	(*JoinRequest)(nil),             // 60: dialkv.kv.v1.JoinRequest
+	(*JoinResponse)(nil),            // 61: dialkv.kv.v1.JoinResponse
+	(*CreateKeyspaceRequest)(nil),   // 62: dialkv.kv.v1.CreateKeyspaceRequest
+	(*CreateKeyspaceResponse)(nil),  // 63: dialkv.kv.v1.CreateKeyspaceResponse
+	(*AlterKeyspaceRequest)(nil),    // 64: dialkv.kv.v1.AlterKeyspaceRequest
+	(*AlterKeyspaceResponse)(nil),   // 65: dialkv.kv.v1.AlterKeyspaceResponse
+	(*MigrateRequest)(nil),          // 66: dialkv.kv.v1.MigrateRequest
+	(*MigrateResponse)(nil),         // 67: dialkv.kv.v1.MigrateResponse
+	(*MigrationPlan)(nil),           // 68: dialkv.kv.v1.MigrationPlan
+	(*MigrationSpace)(nil),          // 69: dialkv.kv.v1.MigrationSpace
+	(*DeleteKeyspaceRequest)(nil),   // 70: dialkv.kv.v1.DeleteKeyspaceRequest
+	(*DeleteKeyspaceResponse)(nil),  // 71: dialkv.kv.v1.DeleteKeyspaceResponse
+	(*SetFaultsRequest)(nil),        // 72: dialkv.kv.v1.SetFaultsRequest
+	(*SetFaultsResponse)(nil),       // 73: dialkv.kv.v1.SetFaultsResponse
+	(*FaultsRequest)(nil),           // 74: dialkv.kv.v1.FaultsRequest
+	(*FaultsResponse)(nil),          // 75: dialkv.kv.v1.FaultsResponse
+	(*SlowDiskRequest)(nil),         // 76: dialkv.kv.v1.SlowDiskRequest
+	(*SlowDiskResponse)(nil),        // 77: dialkv.kv.v1.SlowDiskResponse
+	(*SkewRequest)(nil),             // 78: dialkv.kv.v1.SkewRequest
+	(*SkewResponse)(nil),            // 79: dialkv.kv.v1.SkewResponse
+	(*LinkRule)(nil),                // 80: dialkv.kv.v1.LinkRule
+	(*DumpRequest)(nil),             // 81: dialkv.kv.v1.DumpRequest
+	(*DumpResponse)(nil),            // 82: dialkv.kv.v1.DumpResponse
+	(*InspectRequest)(nil),          // 83: dialkv.kv.v1.InspectRequest
+	(*InspectResponse)(nil),         // 84: dialkv.kv.v1.InspectResponse
+	(*InspectedEntry)(nil),          // 85: dialkv.kv.v1.InspectedEntry
+	(*InspectedSibling)(nil),        // 86: dialkv.kv.v1.InspectedSibling
+	(*DigestRequest)(nil),           // 87: dialkv.kv.v1.DigestRequest
+	(*DigestResponse)(nil),          // 88: dialkv.kv.v1.DigestResponse
+	(*KeyDigest)(nil),               // 89: dialkv.kv.v1.KeyDigest
+	(*RemoveNodeRequest)(nil),       // 90: dialkv.kv.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),      // 91: dialkv.kv.v1.RemoveNodeResponse
+	(*TransferLeaderRequest)(nil),   // 92: dialkv.kv.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),  // 93: dialkv.kv.v1.TransferLeaderResponse
+	(*DrainRequest)(nil),            // 94: dialkv.kv.v1.DrainRequest
+	(*DrainResponse)(nil),           // 95: dialkv.kv.v1.DrainResponse
+	(*Balancing)(nil),               // 96: dialkv.kv.v1.Balancing
+	(*SpaceShortage)(nil),           // 97: dialkv.kv.v1.SpaceShortage
+	(*BalancePlanRequest)(nil),      // 98: dialkv.kv.v1.BalancePlanRequest
+	(*BalancePlanResponse)(nil),     // 99: dialkv.kv.v1.BalancePlanResponse
+	(*ReplicaMove)(nil),             // 100: dialkv.kv.v1.ReplicaMove
+	(*CancelRemovalRequest)(nil),    // 101: dialkv.kv.v1.CancelRemovalRequest
+	(*CancelRemovalResponse)(nil),   // 102: dialkv.kv.v1.CancelRemovalResponse
+	(*PlacementRequest)(nil),        // 103: dialkv.kv.v1.PlacementRequest
+	(*PlacementResponse)(nil),       // 104: dialkv.kv.v1.PlacementResponse
+	(*PlacedNode)(nil),              // 105: dialkv.kv.v1.PlacedNode
+	(*PlacedKeyspace)(nil),          // 106: dialkv.kv.v1.PlacedKeyspace
+	(*PlacedGroup)(nil),             // 107: dialkv.kv.v1.PlacedGroup
+	(*PauseBalancingRequest)(nil),   // 108: dialkv.kv.v1.PauseBalancingRequest
+	(*PauseBalancingResponse)(nil),  // 109: dialkv.kv.v1.PauseBalancingResponse
+	(*SaveSnapshotRequest)(nil),     // 110: dialkv.kv.v1.SaveSnapshotRequest
+	(*SnapshotChunk)(nil),           // 111: dialkv.kv.v1.SnapshotChunk
+	(*RestoreSnapshotResponse)(nil), // 112: dialkv.kv.v1.RestoreSnapshotResponse
+	(*AccessRequest)(nil),           // 113: dialkv.kv.v1.AccessRequest
+	(*AccessResponse)(nil),          // 114: dialkv.kv.v1.AccessResponse
+	(*User)(nil),                    // 115: dialkv.kv.v1.User
+	(*Token)(nil),                   // 116: dialkv.kv.v1.Token
+	(*Role)(nil),                    // 117: dialkv.kv.v1.Role
+	(*KeyRange)(nil),                // 118: dialkv.kv.v1.KeyRange
+	(*SetUserRequest)(nil),          // 119: dialkv.kv.v1.SetUserRequest
+	(*SetUserResponse)(nil),         // 120: dialkv.kv.v1.SetUserResponse
+	(*RemoveUserRequest)(nil),       // 121: dialkv.kv.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),      // 122: dialkv.kv.v1.RemoveUserResponse
+	(*AddTokenRequest)(nil),         // 123: dialkv.kv.v1.AddTokenRequest
+	(*AddTokenResponse)(nil),        // 124: dialkv.kv.v1.AddTokenResponse
+	(*RevokeTokenRequest)(nil),      // 125: dialkv.kv.v1.RevokeTokenRequest
+	(*RevokeTokenResponse)(nil),     // 126: dialkv.kv.v1.RevokeTokenResponse
+	(*GrantRequest)(nil),            // 127: dialkv.kv.v1.GrantRequest
+	(*GrantResponse)(nil),           // 128: dialkv.kv.v1.GrantResponse
+	(*GossipKeys)(nil),              // 129: dialkv.kv.v1.GossipKeys
+	(*GossipKeysRequest)(nil),       // 130: dialkv.kv.v1.GossipKeysRequest
+	(*GossipKeysResponse)(nil),      // 131: dialkv.kv.v1.GossipKeysResponse
+	(*RotateGossipKeyRequest)(nil),  // 132: dialkv.kv.v1.RotateGossipKeyRequest
+	(*RotateGossipKeyResponse)(nil), // 133: dialkv.kv.v1.RotateGossipKeyResponse
+	(*OpenPageRequest)(nil),         // 134: dialkv.kv.v1.OpenPageRequest
+	(*OpenPageResponse)(nil),        // 135: dialkv.kv.v1.OpenPageResponse
+	(*FinishUpgradeRequest)(nil),    // 136: dialkv.kv.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),   // 137: dialkv.kv.v1.FinishUpgradeResponse
+	(*NodeFormat)(nil),              // 138: dialkv.kv.v1.NodeFormat
+	(*CheckLinksRequest)(nil),       // 139: dialkv.kv.v1.CheckLinksRequest
+	(*CheckLinksResponse)(nil),      // 140: dialkv.kv.v1.CheckLinksResponse
+	(*BrokenLink)(nil),              // 141: dialkv.kv.v1.BrokenLink
+	(*Span_Attribute)(nil),          // 142: dialkv.kv.v1.Span.Attribute
+	(*Span_Note)(nil),               // 143: dialkv.kv.v1.Span.Note
+	nil,                             // 144: dialkv.kv.v1.StatusResponse.GroupSizesEntry
+	nil,                             // 145: dialkv.kv.v1.StatusResponse.SuspectedAgoNsEntry
+	nil,                             // 146: dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	nil,                             // 147: dialkv.kv.v1.Stalls.PeerNsEntry
+	nil,                             // 148: dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
 	25,  // 0: dialkv.kv.v1.ReadRequest.trace:type_name -> dialkv.kv.v1.Trace
@@ -11842,8 +11954,8 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	19,  // 22: dialkv.kv.v1.WriteResponse.steps:type_name -> dialkv.kv.v1.StepResult
 	26,  // 23: dialkv.kv.v1.WriteResponse.spans:type_name -> dialkv.kv.v1.Span
 	23,  // 24: dialkv.kv.v1.Item.siblings:type_name -> dialkv.kv.v1.Sibling
-	141, // 25: dialkv.kv.v1.Span.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	142, // 26: dialkv.kv.v1.Span.notes:type_name -> dialkv.kv.v1.Span.Note
+	142, // 25: dialkv.kv.v1.Span.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	143, // 26: dialkv.kv.v1.Span.notes:type_name -> dialkv.kv.v1.Span.Note
 	28,  // 27: dialkv.kv.v1.Error.gap:type_name -> dialkv.kv.v1.Gap
 	37,  // 28: dialkv.kv.v1.WatchResponse.events:type_name -> dialkv.kv.v1.Event
 	27,  // 29: dialkv.kv.v1.WatchResponse.error:type_name -> dialkv.kv.v1.Error
@@ -11876,154 +11988,155 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	50,  // 56: dialkv.kv.v1.Holdings.groups:type_name -> dialkv.kv.v1.Holding
 	27,  // 57: dialkv.kv.v1.CallResponse.error:type_name -> dialkv.kv.v1.Error
 	26,  // 58: dialkv.kv.v1.CallResponse.spans:type_name -> dialkv.kv.v1.Span
-	56,  // 59: dialkv.kv.v1.StatusResponse.replicas:type_name -> dialkv.kv.v1.ReplicaStatus
-	58,  // 60: dialkv.kv.v1.StatusResponse.members:type_name -> dialkv.kv.v1.Member
+	57,  // 59: dialkv.kv.v1.StatusResponse.replicas:type_name -> dialkv.kv.v1.ReplicaStatus
+	59,  // 60: dialkv.kv.v1.StatusResponse.members:type_name -> dialkv.kv.v1.Member
 	45,  // 61: dialkv.kv.v1.StatusResponse.self:type_name -> dialkv.kv.v1.Node
-	95,  // 62: dialkv.kv.v1.StatusResponse.balancing:type_name -> dialkv.kv.v1.Balancing
-	55,  // 63: dialkv.kv.v1.StatusResponse.disk:type_name -> dialkv.kv.v1.DiskSpace
-	143, // 64: dialkv.kv.v1.StatusResponse.group_sizes:type_name -> dialkv.kv.v1.StatusResponse.GroupSizesEntry
+	96,  // 62: dialkv.kv.v1.StatusResponse.balancing:type_name -> dialkv.kv.v1.Balancing
+	56,  // 63: dialkv.kv.v1.StatusResponse.disk:type_name -> dialkv.kv.v1.DiskSpace
+	144, // 64: dialkv.kv.v1.StatusResponse.group_sizes:type_name -> dialkv.kv.v1.StatusResponse.GroupSizesEntry
 	1,   // 65: dialkv.kv.v1.StatusResponse.format:type_name -> dialkv.kv.v1.Format
 	27,  // 66: dialkv.kv.v1.StatusResponse.failures:type_name -> dialkv.kv.v1.Error
-	144, // 67: dialkv.kv.v1.StatusResponse.suspected_ago_ns:type_name -> dialkv.kv.v1.StatusResponse.SuspectedAgoNsEntry
-	145, // 68: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
-	57,  // 69: dialkv.kv.v1.ReplicaStatus.stalls:type_name -> dialkv.kv.v1.Stalls
-	146, // 70: dialkv.kv.v1.Stalls.peer_ns:type_name -> dialkv.kv.v1.Stalls.PeerNsEntry
-	45,  // 71: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
-	1,   // 72: dialkv.kv.v1.JoinRequest.newest_format:type_name -> dialkv.kv.v1.Format
-	45,  // 73: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
-	128, // 74: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	1,   // 75: dialkv.kv.v1.JoinResponse.format:type_name -> dialkv.kv.v1.Format
-	46,  // 76: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	46,  // 77: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	5,   // 78: dialkv.kv.v1.MigrateResponse.phase:type_name -> dialkv.kv.v1.MigrateResponse.Phase
-	67,  // 79: dialkv.kv.v1.MigrateResponse.plan:type_name -> dialkv.kv.v1.MigrationPlan
-	46,  // 80: dialkv.kv.v1.MigrateResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	46,  // 81: dialkv.kv.v1.MigrationPlan.from:type_name -> dialkv.kv.v1.Keyspace
-	46,  // 82: dialkv.kv.v1.MigrationPlan.to:type_name -> dialkv.kv.v1.Keyspace
-	68,  // 83: dialkv.kv.v1.MigrationPlan.space:type_name -> dialkv.kv.v1.MigrationSpace
-	79,  // 84: dialkv.kv.v1.SetFaultsRequest.rules:type_name -> dialkv.kv.v1.LinkRule
-	79,  // 85: dialkv.kv.v1.FaultsResponse.rules:type_name -> dialkv.kv.v1.LinkRule
-	22,  // 86: dialkv.kv.v1.DumpResponse.items:type_name -> dialkv.kv.v1.Item
-	84,  // 87: dialkv.kv.v1.InspectResponse.log:type_name -> dialkv.kv.v1.InspectedEntry
-	85,  // 88: dialkv.kv.v1.InspectResponse.siblings:type_name -> dialkv.kv.v1.InspectedSibling
-	88,  // 89: dialkv.kv.v1.DigestResponse.keys:type_name -> dialkv.kv.v1.KeyDigest
-	96,  // 90: dialkv.kv.v1.Balancing.shortages:type_name -> dialkv.kv.v1.SpaceShortage
-	99,  // 91: dialkv.kv.v1.BalancePlanResponse.running:type_name -> dialkv.kv.v1.ReplicaMove
-	99,  // 92: dialkv.kv.v1.BalancePlanResponse.planned:type_name -> dialkv.kv.v1.ReplicaMove
-	104, // 93: dialkv.kv.v1.PlacementResponse.nodes:type_name -> dialkv.kv.v1.PlacedNode
-	105, // 94: dialkv.kv.v1.PlacementResponse.keyspaces:type_name -> dialkv.kv.v1.PlacedKeyspace
-	106, // 95: dialkv.kv.v1.PlacedKeyspace.groups:type_name -> dialkv.kv.v1.PlacedGroup
-	114, // 96: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
-	116, // 97: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
-	115, // 98: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
-	117, // 99: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
-	117, // 100: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
-	128, // 101: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	147, // 102: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
-	1,   // 103: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
-	137, // 104: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
-	1,   // 105: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
-	140, // 106: dialkv.kv.v1.CheckLinksResponse.broken:type_name -> dialkv.kv.v1.BrokenLink
-	141, // 107: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	6,   // 108: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
-	15,  // 109: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
-	41,  // 110: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
-	29,  // 111: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	31,  // 112: dialkv.kv.v1.KV.Feed:input_type -> dialkv.kv.v1.FeedRequest
-	38,  // 113: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
-	10,  // 114: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
-	10,  // 115: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
-	8,   // 116: dialkv.kv.v1.KV.MissedWrites:input_type -> dialkv.kv.v1.MissedWritesRequest
-	6,   // 117: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
-	15,  // 118: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
-	29,  // 119: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	31,  // 120: dialkv.kv.v1.Front.Feed:input_type -> dialkv.kv.v1.FeedRequest
-	52,  // 121: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
-	53,  // 122: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
-	59,  // 123: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
-	61,  // 124: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
-	69,  // 125: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
-	63,  // 126: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
-	65,  // 127: dialkv.kv.v1.Admin.Migrate:input_type -> dialkv.kv.v1.MigrateRequest
-	71,  // 128: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
-	73,  // 129: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
-	75,  // 130: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
-	77,  // 131: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
-	80,  // 132: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
-	86,  // 133: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
-	82,  // 134: dialkv.kv.v1.Admin.Inspect:input_type -> dialkv.kv.v1.InspectRequest
-	89,  // 135: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
-	100, // 136: dialkv.kv.v1.Admin.CancelRemoval:input_type -> dialkv.kv.v1.CancelRemovalRequest
-	102, // 137: dialkv.kv.v1.Admin.Placement:input_type -> dialkv.kv.v1.PlacementRequest
-	138, // 138: dialkv.kv.v1.Admin.CheckLinks:input_type -> dialkv.kv.v1.CheckLinksRequest
-	91,  // 139: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
-	93,  // 140: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
-	97,  // 141: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
-	107, // 142: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
-	109, // 143: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
-	110, // 144: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
-	112, // 145: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
-	118, // 146: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
-	120, // 147: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
-	122, // 148: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
-	124, // 149: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
-	126, // 150: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
-	129, // 151: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
-	131, // 152: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
-	133, // 153: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
-	135, // 154: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
-	7,   // 155: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
-	21,  // 156: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
-	42,  // 157: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
-	30,  // 158: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	35,  // 159: dialkv.kv.v1.KV.Feed:output_type -> dialkv.kv.v1.FeedResponse
-	40,  // 160: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
-	11,  // 161: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
-	12,  // 162: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
-	9,   // 163: dialkv.kv.v1.KV.MissedWrites:output_type -> dialkv.kv.v1.MissedWritesResponse
-	7,   // 164: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
-	21,  // 165: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
-	30,  // 166: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	35,  // 167: dialkv.kv.v1.Front.Feed:output_type -> dialkv.kv.v1.FeedResponse
-	52,  // 168: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
-	54,  // 169: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
-	60,  // 170: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
-	62,  // 171: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
-	70,  // 172: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
-	64,  // 173: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
-	66,  // 174: dialkv.kv.v1.Admin.Migrate:output_type -> dialkv.kv.v1.MigrateResponse
-	72,  // 175: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
-	74,  // 176: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
-	76,  // 177: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
-	78,  // 178: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
-	81,  // 179: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
-	87,  // 180: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
-	83,  // 181: dialkv.kv.v1.Admin.Inspect:output_type -> dialkv.kv.v1.InspectResponse
-	90,  // 182: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
-	101, // 183: dialkv.kv.v1.Admin.CancelRemoval:output_type -> dialkv.kv.v1.CancelRemovalResponse
-	103, // 184: dialkv.kv.v1.Admin.Placement:output_type -> dialkv.kv.v1.PlacementResponse
-	139, // 185: dialkv.kv.v1.Admin.CheckLinks:output_type -> dialkv.kv.v1.CheckLinksResponse
-	92,  // 186: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
-	94,  // 187: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
-	98,  // 188: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
-	108, // 189: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
-	110, // 190: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
-	111, // 191: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
-	113, // 192: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
-	119, // 193: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
-	121, // 194: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
-	123, // 195: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
-	125, // 196: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
-	127, // 197: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
-	130, // 198: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
-	132, // 199: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
-	134, // 200: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
-	136, // 201: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
-	155, // [155:202] is the sub-list for method output_type
-	108, // [108:155] is the sub-list for method input_type
-	108, // [108:108] is the sub-list for extension type_name
-	108, // [108:108] is the sub-list for extension extendee
-	0,   // [0:108] is the sub-list for field type_name
+	145, // 67: dialkv.kv.v1.StatusResponse.suspected_ago_ns:type_name -> dialkv.kv.v1.StatusResponse.SuspectedAgoNsEntry
+	55,  // 68: dialkv.kv.v1.StatusResponse.problems:type_name -> dialkv.kv.v1.Problem
+	146, // 69: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	58,  // 70: dialkv.kv.v1.ReplicaStatus.stalls:type_name -> dialkv.kv.v1.Stalls
+	147, // 71: dialkv.kv.v1.Stalls.peer_ns:type_name -> dialkv.kv.v1.Stalls.PeerNsEntry
+	45,  // 72: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
+	1,   // 73: dialkv.kv.v1.JoinRequest.newest_format:type_name -> dialkv.kv.v1.Format
+	45,  // 74: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
+	129, // 75: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	1,   // 76: dialkv.kv.v1.JoinResponse.format:type_name -> dialkv.kv.v1.Format
+	46,  // 77: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	46,  // 78: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	5,   // 79: dialkv.kv.v1.MigrateResponse.phase:type_name -> dialkv.kv.v1.MigrateResponse.Phase
+	68,  // 80: dialkv.kv.v1.MigrateResponse.plan:type_name -> dialkv.kv.v1.MigrationPlan
+	46,  // 81: dialkv.kv.v1.MigrateResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	46,  // 82: dialkv.kv.v1.MigrationPlan.from:type_name -> dialkv.kv.v1.Keyspace
+	46,  // 83: dialkv.kv.v1.MigrationPlan.to:type_name -> dialkv.kv.v1.Keyspace
+	69,  // 84: dialkv.kv.v1.MigrationPlan.space:type_name -> dialkv.kv.v1.MigrationSpace
+	80,  // 85: dialkv.kv.v1.SetFaultsRequest.rules:type_name -> dialkv.kv.v1.LinkRule
+	80,  // 86: dialkv.kv.v1.FaultsResponse.rules:type_name -> dialkv.kv.v1.LinkRule
+	22,  // 87: dialkv.kv.v1.DumpResponse.items:type_name -> dialkv.kv.v1.Item
+	85,  // 88: dialkv.kv.v1.InspectResponse.log:type_name -> dialkv.kv.v1.InspectedEntry
+	86,  // 89: dialkv.kv.v1.InspectResponse.siblings:type_name -> dialkv.kv.v1.InspectedSibling
+	89,  // 90: dialkv.kv.v1.DigestResponse.keys:type_name -> dialkv.kv.v1.KeyDigest
+	97,  // 91: dialkv.kv.v1.Balancing.shortages:type_name -> dialkv.kv.v1.SpaceShortage
+	100, // 92: dialkv.kv.v1.BalancePlanResponse.running:type_name -> dialkv.kv.v1.ReplicaMove
+	100, // 93: dialkv.kv.v1.BalancePlanResponse.planned:type_name -> dialkv.kv.v1.ReplicaMove
+	105, // 94: dialkv.kv.v1.PlacementResponse.nodes:type_name -> dialkv.kv.v1.PlacedNode
+	106, // 95: dialkv.kv.v1.PlacementResponse.keyspaces:type_name -> dialkv.kv.v1.PlacedKeyspace
+	107, // 96: dialkv.kv.v1.PlacedKeyspace.groups:type_name -> dialkv.kv.v1.PlacedGroup
+	115, // 97: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
+	117, // 98: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
+	116, // 99: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
+	118, // 100: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
+	118, // 101: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
+	129, // 102: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	148, // 103: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	1,   // 104: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
+	138, // 105: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
+	1,   // 106: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
+	141, // 107: dialkv.kv.v1.CheckLinksResponse.broken:type_name -> dialkv.kv.v1.BrokenLink
+	142, // 108: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	6,   // 109: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
+	15,  // 110: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
+	41,  // 111: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
+	29,  // 112: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	31,  // 113: dialkv.kv.v1.KV.Feed:input_type -> dialkv.kv.v1.FeedRequest
+	38,  // 114: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
+	10,  // 115: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
+	10,  // 116: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
+	8,   // 117: dialkv.kv.v1.KV.MissedWrites:input_type -> dialkv.kv.v1.MissedWritesRequest
+	6,   // 118: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
+	15,  // 119: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
+	29,  // 120: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	31,  // 121: dialkv.kv.v1.Front.Feed:input_type -> dialkv.kv.v1.FeedRequest
+	52,  // 122: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
+	53,  // 123: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
+	60,  // 124: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
+	62,  // 125: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
+	70,  // 126: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
+	64,  // 127: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
+	66,  // 128: dialkv.kv.v1.Admin.Migrate:input_type -> dialkv.kv.v1.MigrateRequest
+	72,  // 129: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
+	74,  // 130: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
+	76,  // 131: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
+	78,  // 132: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
+	81,  // 133: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
+	87,  // 134: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
+	83,  // 135: dialkv.kv.v1.Admin.Inspect:input_type -> dialkv.kv.v1.InspectRequest
+	90,  // 136: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
+	101, // 137: dialkv.kv.v1.Admin.CancelRemoval:input_type -> dialkv.kv.v1.CancelRemovalRequest
+	103, // 138: dialkv.kv.v1.Admin.Placement:input_type -> dialkv.kv.v1.PlacementRequest
+	139, // 139: dialkv.kv.v1.Admin.CheckLinks:input_type -> dialkv.kv.v1.CheckLinksRequest
+	92,  // 140: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
+	94,  // 141: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
+	98,  // 142: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
+	108, // 143: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
+	110, // 144: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
+	111, // 145: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
+	113, // 146: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
+	119, // 147: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
+	121, // 148: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
+	123, // 149: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
+	125, // 150: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
+	127, // 151: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
+	130, // 152: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
+	132, // 153: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
+	134, // 154: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
+	136, // 155: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
+	7,   // 156: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
+	21,  // 157: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
+	42,  // 158: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
+	30,  // 159: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	35,  // 160: dialkv.kv.v1.KV.Feed:output_type -> dialkv.kv.v1.FeedResponse
+	40,  // 161: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
+	11,  // 162: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
+	12,  // 163: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
+	9,   // 164: dialkv.kv.v1.KV.MissedWrites:output_type -> dialkv.kv.v1.MissedWritesResponse
+	7,   // 165: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
+	21,  // 166: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
+	30,  // 167: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	35,  // 168: dialkv.kv.v1.Front.Feed:output_type -> dialkv.kv.v1.FeedResponse
+	52,  // 169: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
+	54,  // 170: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
+	61,  // 171: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
+	63,  // 172: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
+	71,  // 173: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
+	65,  // 174: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
+	67,  // 175: dialkv.kv.v1.Admin.Migrate:output_type -> dialkv.kv.v1.MigrateResponse
+	73,  // 176: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
+	75,  // 177: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
+	77,  // 178: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
+	79,  // 179: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
+	82,  // 180: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
+	88,  // 181: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
+	84,  // 182: dialkv.kv.v1.Admin.Inspect:output_type -> dialkv.kv.v1.InspectResponse
+	91,  // 183: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
+	102, // 184: dialkv.kv.v1.Admin.CancelRemoval:output_type -> dialkv.kv.v1.CancelRemovalResponse
+	104, // 185: dialkv.kv.v1.Admin.Placement:output_type -> dialkv.kv.v1.PlacementResponse
+	140, // 186: dialkv.kv.v1.Admin.CheckLinks:output_type -> dialkv.kv.v1.CheckLinksResponse
+	93,  // 187: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
+	95,  // 188: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
+	99,  // 189: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
+	109, // 190: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
+	111, // 191: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
+	112, // 192: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
+	114, // 193: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
+	120, // 194: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
+	122, // 195: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
+	124, // 196: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
+	126, // 197: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
+	128, // 198: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
+	131, // 199: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
+	133, // 200: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
+	135, // 201: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
+	137, // 202: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
+	156, // [156:203] is the sub-list for method output_type
+	109, // [109:156] is the sub-list for method input_type
+	109, // [109:109] is the sub-list for extension type_name
+	109, // [109:109] is the sub-list for extension extendee
+	0,   // [0:109] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -12049,9 +12162,9 @@ func file_kv_v1_kv_proto_init() {
 		(*ManyResponse_Write)(nil),
 	}
 	file_kv_v1_kv_proto_msgTypes[43].OneofWrappers = []any{}
-	file_kv_v1_kv_proto_msgTypes[50].OneofWrappers = []any{}
-	file_kv_v1_kv_proto_msgTypes[57].OneofWrappers = []any{}
-	file_kv_v1_kv_proto_msgTypes[62].OneofWrappers = []any{}
+	file_kv_v1_kv_proto_msgTypes[51].OneofWrappers = []any{}
+	file_kv_v1_kv_proto_msgTypes[58].OneofWrappers = []any{}
+	file_kv_v1_kv_proto_msgTypes[63].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		TypeRegistry: registry.Types,
@@ -12060,7 +12173,7 @@ func file_kv_v1_kv_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   142,
+			NumMessages:   143,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

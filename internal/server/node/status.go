@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
@@ -26,15 +27,16 @@ import (
 func (n *Node) status() *kvpb.StatusResponse {
 	health, step := n.Health(), n.member.Step()
 	resp := &kvpb.StatusResponse{
-		Node: n.cfg.Node, Cluster: n.member.Identity().Cluster, Ready: health.Ready, Reasons: health.Reasons,
+		Node: n.cfg.Node, Cluster: n.member.Identity().Cluster, Ready: health.Ready,
 		Draining: n.placement.RefusesToLead(), AllowFaults: n.cfg.AllowFaults, Pid: uint32(os.Getpid()), Version: Version(), Self: protocol.ToNode(n.member.Self()),
 		Start: n.member.Identity().Start, OpenCircuits: n.circuits.list(), Served: wake.Closed(n.ready),
 		Encrypted: n.certs != nil, AcceptsPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Rights: true, Users: n.catalog.HasUsers(), Catalog: n.catalog.Topology().Revision, GossipKeys: n.gossipKeys.Used().Number,
 		Format: protocol.ToFormat(step), UpgradeStep: uint32(step), NewestVersion: uint32(clusterversion.Newest),
 	}
 	if health.Ready { // otherwise the reasons say why it is not
-		resp.Reasons = append(resp.Reasons, n.overloadWarnings()...)
+		health.Problems = append(health.Problems, n.overloadWarnings()...)
 	}
+	resp.Reasons, resp.Problems = problem.Sentences(health.Problems), protocol.ToProblems(health.Problems)
 	resp.Balancing, resp.Disk, resp.Failures = n.balancer.Progress(), n.replicas.DiskSpace(), n.replicas.Failures()
 	resp.MemoryBytes, resp.MemoryDataBytes = uint64(n.cfg.Memory), n.replicas.SizeInMemory()
 	syncTime, slow := n.placement.Disk()

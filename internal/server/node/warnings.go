@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -39,13 +39,13 @@ func (n *Node) logFullQuota(err error) {
 const overloadMemory = 10 * time.Second
 
 // overloadWarnings returns a warning if the node has recently rejected a request as Overloaded.
-func (n *Node) overloadWarnings() []string {
+func (n *Node) overloadWarnings() []problem.Problem {
 	last := n.metrics.lastRejected.Load()
 	if last == nil || time.Since(*last) > overloadMemory {
 		return nil
 	}
 	what := fmt.Sprintf("requests were rejected as Overloaded in the last %v", overloadMemory)
-	return []string{hint.Attach(what, "send fewer requests, or raise the limit that the log names")}
+	return []problem.Problem{{Text: what, Try: "send fewer requests, or raise the limit that the log names"}}
 }
 
 const (

@@ -12,11 +12,12 @@ import (
 
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/feed/keyindex"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -56,7 +57,7 @@ func (c *Config) authorize(ctx context.Context, user string, need auth.Rights, o
 	case !t.Enabled():
 		return nil
 	case user == "" || user == unidentified:
-		return unauthenticated("the cluster requires authentication, and the client sent no credentials", hint.NeedsCredentials.Try())
+		return hint.NeedsCredentials.On(unauthenticated("the cluster requires authentication, and the client sent no credentials", ""))
 	default:
 		if _, known = t.User(user); !known {
 			return unauthenticated("the cluster has no user "+format.Quote(user), "kvctl user add "+format.ShellWord(user)+", run by an administrator")
@@ -78,7 +79,8 @@ func (c *Config) checkExpelled(who caller) error {
 		return nil
 	}
 	return &store.Error{
-		Code: store.Denied, Msg: "the node " + who.via + " was removed from the cluster, and its certificate has no permissions",
+		Code: store.Denied, Reason: storeerr.NodeRemoved,
+		Msg: "the node " + who.via + " was removed from the cluster, and its certificate has no permissions",
 		Try: "a certificate of kvctl cert client",
 	}
 }

@@ -9,10 +9,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	grpcpeer "google.golang.org/grpc/peer"
 
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/security/auth"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -78,16 +78,16 @@ func (c *Config) newCaller(shown link.Identity, token string) caller {
 	who := caller{node: shown.Node, via: shown.Node, user: shown.User, shown: shown, tableAtStart: c.Access()}
 	switch {
 	case token != "" && (shown.Node != "" || shown.User != ""):
-		who.err = unauthenticated("a client must authenticate with a certificate or a token, not both", hint.TokenOrCertificate.Try())
+		who.err = hint.TokenOrCertificate.On(unauthenticated("a client must authenticate with a certificate or a token, not both", ""))
 	case token != "" && shown.Plain:
-		who.err = unauthenticated("a token was sent without encryption", hint.TokenExposed.Try())
+		who.err = hint.TokenExposed.On(unauthenticated("a token was sent without encryption", ""))
 	case token != "":
 		who.claim = auth.ClaimOf(token)
 		who.user = who.claim.User
 	case shown == link.Identity{Plain: true} && !c.AcceptPlain:
-		who.err = unauthenticated("this node accepts only connections with TLS", hint.NeedsCertificate.Try())
+		who.err = hint.NeedsCertificate.On(unauthenticated("this node accepts only connections with TLS", ""))
 	case shown == link.Identity{}:
-		who.err = unauthenticated("the client has neither a certificate nor a token", hint.NeedsCredentials.Try())
+		who.err = hint.NeedsCredentials.On(unauthenticated("the client has neither a certificate nor a token", ""))
 	}
 	return who
 }
@@ -135,7 +135,7 @@ func (c Config) CheckAdmin(ctx context.Context) error {
 	return c.authorize(context.WithValue(ctx, callerKey{}, caller{user: protocol.UserOf(ctx)}), "", auth.Admin, auth.Target{})
 }
 
-func unauthenticated(msg, try string) error {
+func unauthenticated(msg, try string) *store.Error {
 	return &store.Error{Code: store.Unauthenticated, Msg: msg, Try: try}
 }
 

@@ -11,11 +11,11 @@ import (
 	reflectionalphapb "google.golang.org/grpc/reflection/grpc_reflection_v1alpha"
 
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -149,7 +149,7 @@ func (c Config) Recheck(ctx context.Context, method string) func(context.Context
 	who := callerOf(ctx)
 	return func(ctx context.Context) error {
 		if who.shown.Expired() {
-			return unauthenticated("the client's certificate has expired", hint.NeedsCertificate.Try())
+			return hint.NeedsCertificate.On(unauthenticated("the client's certificate has expired", ""))
 		}
 		return c.authorizeCall(context.WithValue(ctx, callerKey{}, who), method, nil)
 	}

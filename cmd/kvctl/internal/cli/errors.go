@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/storeerr"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -44,7 +44,7 @@ func NoteQuotes(text string, err error) error {
 	quote, _ := utf8.DecodeRuneInString(text[i:])
 	e := storeerr.Copy(err)
 	e.Msg += fmt.Sprintf("; %c is a typographic quote, which does not quote", quote)
-	e.Try = strings.TrimSuffix(`straight quotes, ' or ", in its place or around the word that has it; `+hint.Translate(e.Try, hint.Kvctl), "; ")
+	e.Try = strings.TrimSuffix(`straight quotes, ' or ", in its place or around the word that has it; `+hint.Word(e, hint.Kvctl), "; ")
 	return e
 }
 
@@ -151,7 +151,7 @@ func Advice(err error) string {
 	}
 	if e, ok := errors.AsType[*store.Error](err); ok {
 		if e.Try != "" {
-			return hint.Translate(e.Try, hint.Kvctl)
+			return hint.Word(e, hint.Kvctl)
 		}
 		if e.Code == store.Unknown && (e.Keyspace == "" || e.Keyspace == contract.CatalogName) {
 			return "kvctl cluster status, and a check whether the change was made before you repeat it"

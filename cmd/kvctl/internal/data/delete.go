@@ -12,9 +12,9 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -197,7 +197,8 @@ func (d *prefixDelete) run(ctx context.Context, cmd *cobra.Command, place string
 	return d.enter(ctx, keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {
 		err := withHint(d.ask(ctx, k, opts), func(e *store.Error) {
 			if e.Call.Name != "" { // the count has failed
-				e.Call.Name, e.Call.Write, e.Try = "delete", true, hint.ForWrite(e.Try)
+				e.Call.Name, e.Call.Write = "delete", true
+				hint.ForWrite(e)
 			}
 		})
 		if err == nil {

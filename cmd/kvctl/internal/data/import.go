@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/rowfile"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/transfer"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -212,7 +213,7 @@ func badRowsError(checked *transfer.Checked, out *importedJSON) error {
 	if more := checked.Bad - len(checked.FirstBad); more > 0 {
 		msg += fmt.Sprintf("\nand %d more", more)
 	}
-	return &store.Error{Code: store.Invalid, Msg: msg, Try: checked.FirstBad[0].Err.Try}
+	return &store.Error{Code: store.Invalid, Msg: msg, Try: hint.Word(checked.FirstBad[0].Err, hint.Kvctl)}
 }
 
 // write imports the file, and records in out what became of its rows.

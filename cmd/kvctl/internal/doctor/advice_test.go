@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
@@ -19,7 +20,7 @@ import (
 func TestFindingsHaveTheirStepsInJSON(t *testing.T) {
 	e := doctortest.Healthy(t)
 	e.Nodes[2].State, e.Nodes[2].Status = clusterstate.Down, nil
-	e.Nodes[0].Reasons = []string{"runs with --trial"}
+	e.Nodes[0].Reasons = problem.Plain("runs with --trial")
 	e.Keyspaces[0].Groups[0].Lost = true
 	out, err := json.Marshal(doctor.Diagnose(e))
 	if err != nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/internal/text/hint"
 )
 
 // The severities of a finding.
@@ -233,16 +233,13 @@ func (d *Diagnosis) node(e Examination, i int) {
 
 func isRemoved(n clusterstate.Node) bool { return n.Removal == shard.Removed.String() }
 
-// clockReport begins the warning of an ap replica whose clock differs from those of its peers.
-const clockReport = "this node's clock is "
-
 // reports adds the warnings of a ready node. Except for that of its clock, they say themselves what to do.
 func (d *Diagnosis) reports(n clusterstate.Node) {
 	clockSeen := false
 	for _, reason := range n.Reasons {
-		what, try := hint.Detach(reason)
+		what, try := reason.Text, reason.Try
 		f := Finding{Severity: Warning, Node: n.ID, What: n.ID + " reports: " + what, general: " report: " + what, remedy: advice.Text(try)}
-		if strings.HasPrefix(reason, clockReport) {
+		if reason.Kind == problem.WrongClock {
 			if clockSeen { // each of its groups measures a slightly different offset
 				continue
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor/doctortest"
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
@@ -45,12 +46,14 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		"one of somebody else's":   {func(e *doctor.Examination) { e.Nodes[2].State, e.Nodes[2].Status, e.OwnProcesses = "down", nil, false }, doctor.Fault, "n3 is down", "kvnode on its machine"},
 		"one that is paused":       {func(e *doctor.Examination) { e.Nodes[2].State, e.Nodes[2].Status = "paused", nil }, doctor.Fault, "n3 is paused", "node resume n3"},
 		"one that is out of reach": {func(e *doctor.Examination) { e.Nodes[2].State, e.Nodes[2].Status = "unreachable", nil }, doctor.Fault, "n3 does not respond", "127.0.0.1:1 can be reached"},
-		"one that does not serve":  {func(e *doctor.Examination) { e.Nodes[0].State, e.Nodes[0].Reasons = "starting", []string{"a", "b"} }, doctor.Fault, "n1 responds but does not serve: a; b", "cluster logs n1"},
+		"one that does not serve": {func(e *doctor.Examination) {
+			e.Nodes[0].State, e.Nodes[0].Reasons = "starting", problem.Plain("a", "b")
+		}, doctor.Fault, "n1 responds but does not serve: a; b", "cluster logs n1"},
 		"one whose disk is full": {func(e *doctor.Examination) {
-			e.Nodes[0].State, e.Nodes[0].Reasons = "starting", []string{"the disk is full: free space at /d"}
+			e.Nodes[0].State, e.Nodes[0].Reasons = "starting", []problem.Problem{{Kind: problem.DiskFull, Text: "the disk is full: free space at /d"}}
 		}, doctor.Fault, "the disk is full", "nothing that it acknowledged is lost"},
 		"one that a full disk ended": {func(e *doctor.Examination) {
-			e.Nodes[2].State, e.Nodes[2].Reasons, e.Nodes[2].Status = "down", []string{clusterstate.DiskFull}, nil
+			e.Nodes[2].State, e.Nodes[2].Reasons, e.Nodes[2].Status = "down", []problem.Problem{clusterstate.DiskFull}, nil
 		}, doctor.Fault, "n3 is down: its disk is full", "free space there, then kvctl node start n3"},
 		"one that refuses to run": {func(e *doctor.Examination) {
 			e.Nodes[2].State, e.Nodes[2].Refusal, e.Nodes[2].Status = "down", "a file is missing", nil
@@ -60,10 +63,10 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 			shows(1, "kv_node_scrub_unreadable_rows_total 1\n")(e)
 		}, doctor.Fault, "1 unreadable row", "keep the directory of n2"},
 		"one without a quorum": {func(e *doctor.Examination) {
-			e.Nodes[0].State, e.Nodes[0].Reasons = clusterstate.NoQuorum, []string{"a"}
+			e.Nodes[0].State, e.Nodes[0].Reasons = clusterstate.NoQuorum, problem.Plain("a")
 		}, doctor.Fault, "n1 has lost its quorum (a)", "check the links"},
 		"one whose replica says what to do": {func(e *doctor.Examination) {
-			e.Nodes[0].State, e.Nodes[0].Reasons = "starting", []string{"a", "b; try: c"}
+			e.Nodes[0].State, e.Nodes[0].Reasons = "starting", []problem.Problem{{Text: "a"}, {Text: "b", Try: "c"}}
 		}, doctor.Fault, "does not serve: a; b", "c"},
 		"one that waits for space, and so names no release": {func(e *doctor.Examination) {
 			e.Nodes[0].State, e.Nodes[0].Status, e.Nodes[1].Status.Users = "starting", new(kvpb.StatusResponse), true
@@ -80,11 +83,11 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		"a pause that holds moves back": {func(e *doctor.Examination) {
 			e.Balancing = clusterstate.Balancing{Paused: true, Planned: 2}
 		}, doctor.Warning, "balancing is paused", "resume"},
-		"one that has to say a lot": {func(e *doctor.Examination) { e.Nodes[0].Reasons = []string{"a; try: b"} }, doctor.Warning, "n1 reports: a", "b"},
+		"one that has to say a lot": {func(e *doctor.Examination) { e.Nodes[0].Reasons = []problem.Problem{{Text: "a", Try: "b"}} }, doctor.Warning, "n1 reports: a", "b"},
 		"one that gave another up":  {func(e *doctor.Examination) { e.Nodes[0].Status.OpenCircuits = []string{"n2", "n3"} }, doctor.Warning, "n1 sends no calls to n2 and n3", "automatically"},
 		"one that is drained":       {func(e *doctor.Examination) { e.Nodes[1].Drained = true }, doctor.Warning, "n2 is drained", "restart n2"},
 		"a clock that its groups measure": {func(e *doctor.Examination) {
-			e.Nodes[1].Reasons = []string{"this node's clock is 3.001s ahead", "this node's clock is 3.002s ahead"}
+			e.Nodes[1].Reasons = []problem.Problem{{Kind: problem.WrongClock, Text: "this node's clock is 3.001s ahead"}, {Kind: problem.WrongClock, Text: "this node's clock is 3.002s ahead"}}
 		}, doctor.Warning, "3.001s ahead", "correct the clock of n2"},
 		"a process that hangs": {func(e *doctor.Examination) {
 			e.Nodes[2].State, e.Nodes[2].Status, e.Nodes[2].PID = clusterstate.Unreachable, nil, 7

@@ -8,9 +8,9 @@ import (
 
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -44,7 +44,7 @@ func (e Examination) silentFinding(n clusterstate.Node) Finding {
 		f.What = n.ID + " does not respond"
 		f.remedy = advice.BringBack(n.ID).As("check that its machine is up and that " + address + " can be reached from here")
 	case slices.Contains(n.Reasons, clusterstate.DiskFull):
-		f.What = n.ID + " is down: " + clusterstate.DiskFull
+		f.What = n.ID + " is down: " + clusterstate.DiskFull.Text
 		f.remedy = advice.Room(n.ID).Before(advice.BringBack(n.ID)).
 			As("free space there, then " + e.startAdvice(n.ID).Text + "; nothing that it acknowledged is lost")
 		f.fallback = advice.Advice{}
@@ -135,8 +135,7 @@ func ownAdvice(n clusterstate.Node, attached string) (_ advice.Advice, ok bool) 
 		return advice.Advice{Text: failure.Try, Steps: advice.Of(failure)}, true
 	case attached != "":
 		return advice.Text(attached), true
-	case slices.ContainsFunc(n.Reasons, func(r string) bool { return strings.Contains(r, "disk is full") }):
-		// A node that waits for space says so only in this text. Its answer has no field for it.
+	case slices.ContainsFunc(n.Reasons, func(p problem.Problem) bool { return p.Kind == problem.DiskFull }):
 		return advice.Room(n.ID).As("free space there; nothing that it acknowledged is lost"), true
 	}
 	return advice.Advice{}, false
@@ -191,11 +190,11 @@ func (e Examination) logOf(node string) string {
 	return "read the log of " + node
 }
 
-// splitAdvice returns the reasons of a node without the advice that some of them end with, and the first advice.
-func splitAdvice(reasons []string) (plain []string, first string) {
+// splitAdvice returns the reasons of a node without the advice that some of them have, and the first advice.
+func splitAdvice(reasons []problem.Problem) (plain []problem.Problem, first string) {
 	for _, r := range reasons {
-		reason, try := hint.Detach(r)
-		plain, first = append(plain, reason), cmp.Or(first, try)
+		first, r.Try = cmp.Or(first, r.Try), ""
+		plain = append(plain, r)
 	}
 	return plain, first
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor/doctortest"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
@@ -24,7 +25,7 @@ func withDeadNodes(t *testing.T, dead int) doctor.Examination {
 			e.Nodes[n].State, e.Nodes[n].Status = "down", nil
 		}
 		if dead > 1 {
-			g.Leader, e.Nodes[0].State, e.Nodes[0].Reasons = "", clusterstate.NoQuorum, []string{"a"}
+			g.Leader, e.Nodes[0].State, e.Nodes[0].Reasons = "", clusterstate.NoQuorum, problem.Plain("a")
 			e.Nodes[0].Status.Replicas = []*kvpb.ReplicaStatus{{Group: "2/0", Mode: "cp", Members: g.Members}}
 		}
 		k.Groups = nil
@@ -83,7 +84,7 @@ func TestSameFindingOfManyGroupsIsOneProblem(t *testing.T) {
 
 func TestNodeWithManyReasonsNamesAFew(t *testing.T) {
 	e := doctortest.Healthy(t)
-	e.Nodes[0].State, e.Nodes[0].Reasons = clusterstate.NoQuorum, strings.Fields("a b c d e")
+	e.Nodes[0].State, e.Nodes[0].Reasons = clusterstate.NoQuorum, problem.Plain("a", "b", "c", "d", "e")
 	if got := doctor.Diagnose(e).Findings[0].What; got != "n1 has lost its quorum (a; b; and 3 more)" {
 		t.Error(got)
 	}

@@ -175,7 +175,7 @@ func checkCreate(cmd *cobra.Command, r *kvpb.CreateKeyspaceRequest, replicas, gr
 	}
 	if _, err := store.ParseMode(r.Mode); err != nil {
 		if r.Mode == "" {
-			return cli.Invalid("a keyspace needs a --mode", store.AsError(err).Try)
+			return cli.Invalid("a keyspace needs a --mode", cli.Advice(err))
 		}
 		return err
 	}

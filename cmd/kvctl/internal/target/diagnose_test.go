@@ -7,6 +7,7 @@ import (
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -44,7 +45,7 @@ func TestFailedCommandBlamesTheNodesThatItNeeds(t *testing.T) {
 func TestAdviceForAbsentNodesHasItsStepsInOrder(t *testing.T) {
 	down := clusterstate.Node{ID: "n1", State: clusterstate.Down}
 	paused := clusterstate.Node{ID: "n2", State: clusterstate.Paused}
-	full := clusterstate.Node{ID: "n3", State: clusterstate.Down, Reasons: []string{clusterstate.DiskFull}}
+	full := clusterstate.Node{ID: "n3", State: clusterstate.Down, Reasons: []problem.Problem{clusterstate.DiskFull}}
 	silent := clusterstate.Node{ID: "n4", State: clusterstate.Unreachable}
 	damaged := clusterstate.Node{ID: "n5", State: clusterstate.Down, Refusal: "a file is missing"}
 	for _, c := range []struct {

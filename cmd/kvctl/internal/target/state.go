@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -68,7 +69,7 @@ func overHTTP(ctx context.Context, c localcluster.Cluster, name string) *kvpb.St
 	if err != nil || !h.IsOf(name, cluster) {
 		return nil
 	}
-	return &kvpb.StatusResponse{Node: name, Cluster: h.Cluster, Reasons: h.Reasons, Self: &kvpb.Node{Name: name, Admin: at}}
+	return &kvpb.StatusResponse{Node: name, Cluster: h.Cluster, Reasons: h.Reasons, Problems: protocol.ToProblems(h.Problems), Self: &kvpb.Node{Name: name, Admin: at}}
 }
 
 // Survey returns the state of the cluster as its nodes and, if they run on this machine, their
@@ -87,7 +88,7 @@ func Survey(ctx context.Context, c localcluster.Cluster) (clusterstate.State, er
 			if i := slices.IndexFunc(s.Nodes, func(n clusterstate.Node) bool { return n.ID == process.ID }); i >= 0 {
 				addProcess(&s.Nodes[i], process)
 				if s.Nodes[i].State == clusterstate.Down && e.DiskFull(process.ID) {
-					s.Nodes[i].Reasons = []string{clusterstate.DiskFull}
+					s.Nodes[i].Reasons = []problem.Problem{clusterstate.DiskFull}
 				}
 			}
 		}

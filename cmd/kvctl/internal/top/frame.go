@@ -8,6 +8,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -87,7 +88,7 @@ func Compare(before, now Sight) Frame {
 	}
 	f.addChanges(before, took)
 	for i, n := range now.Nodes {
-		l := nodeLoad{ID: n.ID, State: n.State, Reasons: n.Reasons, Drained: n.Drained, Groups: n.Groups, knowsGroups: n.KnowsGroups()}
+		l := nodeLoad{ID: n.ID, State: n.State, Reasons: problem.Sentences(n.Reasons), Drained: n.Drained, Groups: n.Groups, knowsGroups: n.KnowsGroups()}
 		if was, m := before.measured(n.ID, n.PID), now.Metrics[i]; was != nil && m != nil && took > 0 {
 			l.Work = workSince(was, m, took)
 		}

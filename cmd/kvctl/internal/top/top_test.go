@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor/doctortest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
@@ -174,7 +175,7 @@ func TestEveryRuleIsShownOnce(t *testing.T) {
 // Text from a node must not contain control characters, which the terminal would obey.
 func TestNoLineHoldsAControlCharacter(t *testing.T) {
 	l := atWork(t, 0, "")
-	l.Nodes[0].State, l.Nodes[0].Reasons = "starting", []string{"a\x1b[2Jb\nc\td"}
+	l.Nodes[0].State, l.Nodes[0].Reasons = "starting", problem.Plain("a\x1b[2Jb\nc\td")
 	l.Nodes[1].ID = "n\x1b2"
 	for _, s := range Compare(Sight{}, l).Lines() {
 		if strings.ContainsFunc(s.Text, func(r rune) bool { return r < ' ' }) {

@@ -11,13 +11,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -100,8 +100,8 @@ func (e *Endpoint) Quorum(ctx context.Context, key string, own KeyState) (KeySta
 func noMajority(ctx context.Context, silent []string, members, needed int, last error) error {
 	e := contract.Expired(ctx, "a majority of the members")
 	e.Msg = fmt.Sprintf("a quorum is %d of %d replicas, and %s did not respond to this node in time", needed, members, format.List(slices.Sorted(slices.Values(silent))))
-	e.Cause, e.Try = last, hint.NoReadQuorum.Try()
-	return e
+	e.Cause = last
+	return hint.NoReadQuorum.On(e)
 }
 
 // askPause is the pause before a peer that could not answer is asked again.

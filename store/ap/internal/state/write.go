@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
@@ -18,7 +19,6 @@ import (
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/sys/stall"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -289,10 +289,9 @@ func (a *Applier) superseded(w *Write, siblings []causal.Sibling) ([]causal.Dot,
 	case a.cfg.Policy != store.Siblings:
 		return dotsOf(siblings), nil
 	}
-	return nil, &store.Error{
+	return nil, hint.NeedsContext.On(&store.Error{
 		Code: store.Conflict, Msg: "the key already has a value, and this keyspace keeps concurrent values, so a write must say which ones it replaces",
-		Try: hint.NeedsContext.Try(),
-	}
+	})
 }
 
 // room returns an error if a put would leave too many values under the key.

@@ -7,12 +7,8 @@ import (
 	"maps"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
-	"github.com/dialkv/dialkv/internal/protocol/reason"
-	"github.com/dialkv/dialkv/store"
 )
 
 // answersInRow is how many consecutive numbers share a row.
@@ -94,7 +90,7 @@ func (t *tx) cachedRow(s *session, k answerRow) *rowAnswers {
 	b, _, err := t.s.row(keyAnswer, k.bytes())
 	t.err = cmp.Or(t.err, err, decodeRow("answer", b, &stored))
 	for _, a := range stored.Answers {
-		a.Reason = string(reason.FromText(store.Code(a.Code), a.Msg)) // see withoutReason
+		a.Reason = string(storedReason(a))
 		c.add(row, a)
 	}
 	return row
@@ -139,15 +135,4 @@ func (t *tx) commitAnswers(b *engine.Batch) {
 	if c.added >= maxCachedAnswers {
 		*c = answerCache{}
 	}
-}
-
-// withoutReason returns an answer as it is stored. Releases up to 0.3.0 store no reason, and the rows of
-// replicas must not differ.
-func withoutReason(a *logpb.Answer) *logpb.Answer {
-	if a.Reason == "" {
-		return a
-	}
-	stored := proto.CloneOf(a)
-	stored.Reason = ""
-	return stored
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
-	"github.com/dialkv/dialkv/internal/protocol/reason"
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
@@ -194,7 +193,7 @@ func TestReasonOfAKeptAnswerIsNotStoredButSurvivesARestore(t *testing.T) {
 	if err := captured.Write(&snapshot, 3, 2); err != nil {
 		t.Fatal(err)
 	}
-	for _, why := range []store.Reason{store.NotInteger, store.Overflow, reason.ValueNotKept} {
+	for _, why := range []store.Reason{store.NotInteger, store.Overflow, valueNotKept} {
 		if bytes.Contains(snapshot.Bytes(), []byte(why)) {
 			t.Errorf("the rows contain %s", why)
 		}

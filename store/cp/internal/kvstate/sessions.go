@@ -10,7 +10,6 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
-	"github.com/dialkv/dialkv/internal/protocol/reason"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -152,7 +151,7 @@ func withoutSteps(answer *logpb.Answer, missing string) *logpb.Answer {
 // saw was not kept, the condition is checked again, so that the caller gets a value that the key has. The
 // command is not applied even if the condition holds now, because the caller may have the first answer.
 func (t *tx) repeatedAnswer(c *logpb.Command, kept *logpb.Answer) *logpb.Answer {
-	if kept.Reason != string(reason.ValueNotKept) {
+	if kept.Reason != string(valueNotKept) {
 		return kept
 	}
 	if conflict := t.checkCondition(c); conflict != nil {
@@ -174,7 +173,7 @@ func withoutLargeValues(answer *logpb.Answer, omitted int) *logpb.Answer {
 	}
 	return &logpb.Answer{
 		Number: answer.Number, Epoch: answer.Epoch, Code: answer.Code, Revision: answer.Revision, Found: answer.Found,
-		Reason: string(reason.ValueNotKept), Msg: fmt.Sprintf("%s; its %d bytes are not kept for a repeated request", answer.Msg, size),
+		Reason: string(valueNotKept), Msg: fmt.Sprintf("%s; its %d bytes are not kept for a repeated request", answer.Msg, size),
 	}
 }
 

@@ -13,11 +13,11 @@ import (
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 )
@@ -362,7 +362,7 @@ func filterSaved(in *backup.Reader, rows *waiterFilter) error {
 }
 
 func unreadable(err error) error {
-	return &store.Error{Code: store.Corrupt, Msg: "the snapshot cannot be read", Try: hint.VerifySnapshot.Try(), Cause: err}
+	return hint.VerifySnapshot.On(&store.Error{Code: store.Corrupt, Msg: "the snapshot cannot be read", Cause: err})
 }
 
 // stage applies a piece: it writes the rows into the next generation. With the last piece that

@@ -14,12 +14,12 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
 )
@@ -102,8 +102,7 @@ func (r *rounds) awaitRetry(ctx context.Context, changed <-chan struct{}, last e
 	if !errors.Is(last, context.DeadlineExceeded) && !errors.Is(last, context.Canceled) {
 		e.Cause = last
 	}
-	e.Try = hint.NoLeaderQuorum.Try()
-	return e
+	return hint.NoLeaderQuorum.On(e)
 }
 
 // maxOverlapping limits the rounds that a node runs in the background. Each may be a call to another node, and

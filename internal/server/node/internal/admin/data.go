@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -19,7 +20,6 @@ import (
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
@@ -164,15 +164,13 @@ func (a *Server) fits(h *logpb.SnapshotHeader, id store.GroupID, anywhere bool) 
 	case err != nil || anywhere:
 		return err
 	case h.Cluster != a.cfg.Cluster:
-		return &store.Error{
+		return hint.ForeignSnapshot.On(&store.Error{
 			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot was saved from cluster %s, this is %.8s", format.ID(h.Cluster), a.cfg.Cluster),
-			Try: hint.ForeignSnapshot.Try(),
-		}
+		})
 	case h.Name != k.Name:
-		return &store.Error{
+		return hint.ForeignSnapshot.On(&store.Error{
 			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot was saved from keyspace %s, not %s", format.Quote(h.Name), k.Name),
-			Try: hint.ForeignSnapshot.Try(),
-		}
+		})
 	}
 	return nil
 }

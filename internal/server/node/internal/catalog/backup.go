@@ -12,10 +12,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/shard"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -121,10 +121,9 @@ func (c *Catalog) RestoredFrom(ctx context.Context, backupID, name string) (uint
 		return 0, err
 	}
 	if string(origin) != originRecord(backupID, k.Origin()) {
-		return 0, &store.Error{
+		return 0, hint.NameTakenInRestore.On(&store.Error{
 			Code: store.AlreadyExists, Keyspace: name, Msg: "there is a keyspace " + name + ", and a restore replaces none",
-			Try: hint.NameTakenInRestore.Try(name),
-		}
+		}, name)
 	}
 	return k.Origin(), nil
 }

@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -153,7 +153,7 @@ func (c *Catalog) Keyspace(ctx context.Context, id uint64, name string) (shard.K
 		return shard.Keyspace{}, cannotAsk(fmt.Sprintf("with id %d", id), nil)
 	}
 	if quoted := format.Quote(name); quoted != name { // no keyspace can have this name, so nobody is asked
-		return shard.Keyspace{}, &store.Error{Code: store.NoSuchKeyspace, Keyspace: name, Msg: "there is no keyspace " + quoted, Try: hint.CreateKeyspace.Try("NAME")}
+		return shard.Keyspace{}, hint.CreateKeyspace.On(&store.Error{Code: store.NoSuchKeyspace, Keyspace: name, Msg: "there is no keyspace " + quoted}, "NAME")
 	}
 	b, _, err := c.remote.Get(ctx, keyspacePrefix+name)
 	switch {
@@ -164,7 +164,9 @@ func (c *Catalog) Keyspace(ctx context.Context, id uint64, name string) (shard.K
 	}
 	k, err = decodeKeyspace(b)
 	if err == nil && id != 0 && k.ID != id {
-		return shard.Keyspace{}, noSuch(fmt.Sprintf("%s with id %d", name, id))
+		e := noSuch(name)
+		e.Msg += fmt.Sprintf(" with id %d", id)
+		return shard.Keyspace{}, e
 	}
 	return k, err
 }
@@ -180,11 +182,10 @@ func (c *Catalog) Known(id uint64) *shard.Keyspace {
 	return nil
 }
 
-func noSuch(name string) error {
-	return &store.Error{
+func noSuch(name string) *store.Error {
+	return hint.CreateKeyspace.On(&store.Error{
 		Code: store.NoSuchKeyspace, Keyspace: name, Msg: "there is no keyspace " + name,
-		Try: hint.CreateKeyspace.Try(name),
-	}
+	}, name)
 }
 
 func cannotAsk(name string, cause error) error {

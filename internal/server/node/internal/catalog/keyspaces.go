@@ -15,10 +15,10 @@ import (
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -86,10 +86,9 @@ func (c *Catalog) CreateKeyspace(ctx context.Context, s Spec, alive func(node st
 			return k, err
 		}
 		if _, _, err := c.rawRecordOf(ctx, k.Name); !errors.Is(err, store.NoSuchKeyspace) {
-			return shard.Keyspace{}, cmp.Or(err, error(&store.Error{
+			return shard.Keyspace{}, cmp.Or(err, error(hint.NameTaken.On(&store.Error{
 				Code: store.AlreadyExists, Keyspace: k.Name, Msg: "there is a keyspace " + k.Name,
-				Try: hint.NameTaken.Try(k.Name),
-			}))
+			}, k.Name)))
 		}
 		c.Sync(ctx) // if it fails, so does the next attempt
 		t = c.Topology()
@@ -141,13 +140,12 @@ func (s Spec) check() error {
 	}
 	switch {
 	case s.Mode != store.CP && s.Mode != store.AP:
-		return &store.Error{Code: store.Invalid, Keyspace: s.Name, Msg: "the keyspace has no mode", Try: hint.NeedsMode.Try()}
+		return hint.NeedsMode.On(&store.Error{Code: store.Invalid, Keyspace: s.Name, Msg: "the keyspace has no mode"})
 	case s.Mode == store.CP && (s.Policy != 0 || s.W != 0 || s.Durability != 0):
-		return &store.Error{
+		return hint.OnlyForAP.On(&store.Error{
 			Code: store.Unsupported, Keyspace: s.Name,
 			Msg: "a conflict policy, w and a durability belong to ap keyspaces: cp has no conflicts, always a majority, and always fsync",
-			Try: hint.OnlyForAP.Try(),
-		}
+		})
 	case s.Replicas < 1 || s.Replicas > maxReplicas:
 		return invalid("%d replicas, it must be between 1 and %d", s.Replicas, maxReplicas)
 	case s.Groups < 1 || s.Groups > maxGroups:
@@ -239,7 +237,7 @@ func (c *Catalog) checkSettings(ctx context.Context, k shard.Keyspace, s Setting
 		return err
 	}
 	if s.W != store.WDefault && k.Mode == store.CP {
-		return &store.Error{Code: store.Unsupported, Keyspace: k.Name, Msg: "w belongs to ap keyspaces: cp always writes to a majority", Try: hint.WNeedsAP.Try()}
+		return hint.WNeedsAP.On(&store.Error{Code: store.Unsupported, Keyspace: k.Name, Msg: "w belongs to ap keyspaces: cp always writes to a majority"})
 	}
 	if allowed, err := c.Allows(ctx, clusterversion.Migrations); err != nil || allowed {
 		return err
@@ -269,7 +267,7 @@ func (c *Catalog) checkAlter(k shard.Keyspace, replicas int) error {
 	nodes := CountMembers(c.Topology())
 	switch {
 	case replicas < 1 || replicas > maxReplicas:
-		return &store.Error{Code: store.Invalid, Op: "alter", Keyspace: k.Name, Msg: fmt.Sprintf("%d replicas, it must be between 1 and %d", replicas, maxReplicas), Try: hint.ReplicaCount.Try()}
+		return hint.ReplicaCount.On(&store.Error{Code: store.Invalid, Op: "alter", Keyspace: k.Name, Msg: fmt.Sprintf("%d replicas, it must be between 1 and %d", replicas, maxReplicas)})
 	case replicas > nodes:
 		return advice.Format("%v first, or fewer replicas", advice.AddNode()).On(&store.Error{
 			Code: store.Invalid, Op: "alter", Keyspace: k.Name, Msg: fmt.Sprintf("%d replicas need as many nodes, and the cluster has %d", replicas, nodes),

@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -54,7 +55,7 @@ func (c *Catalog) AddNode(ctx context.Context, n shard.Node) error {
 // removed returns the error for a node that was removed from the cluster.
 func removed(name string) error {
 	return &store.Error{
-		Code: store.Denied, Node: name,
+		Code: store.Denied, Reason: storeerr.NodeRemoved, Node: name,
 		Msg: "the node " + name + " was removed from the cluster, which has continued without it",
 		Try: "join with an empty --data directory and a --id that was never used",
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/redis/scriptstore"
 	"github.com/dialkv/dialkv/internal/frontend/webui"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -209,10 +210,8 @@ func (s *Servers) AnswerFull(dir string) (stop func()) {
 	if s.admin == nil {
 		return func() {}
 	}
-	h := gateway.Health{
-		Node: s.cfg.Node, Groups: []gateway.GroupHealth{},
-		Reasons: []string{"the disk is full: free space at " + dir + ", and startup will continue"},
-	}
+	full := []problem.Problem{{Kind: problem.DiskFull, Text: "the disk is full: free space at " + dir + ", and startup will continue"}}
+	h := gateway.Health{Node: s.cfg.Node, Groups: []gateway.GroupHealth{}, Problems: full, Reasons: problem.Sentences(full)}
 	return s.admin.Answer(gateway.Watched{Health: func() gateway.Health { return h }}.Handler())
 }
 

@@ -47,7 +47,7 @@ func TestHostOpensAndDropsReplicasAsTheyArePlaced(t *testing.T) {
 	defer h.StopAll()
 	here, elsewhere := store.GroupID{Keyspace: 2}, store.GroupID{Keyspace: 2, Shard: 1}
 	placed := shard.Topology{Keyspaces: []shard.Keyspace{{ID: 2, Name: "orders", Mode: store.CP, Groups: 2, Placement: [][]string{{"n1"}, {"n2"}}}}}
-	if states := h.States(placed); len(states) != 2 || !strings.HasSuffix(states[1].Problem(), "is not open yet") {
+	if states := h.States(placed); len(states) != 2 || !strings.HasSuffix(states[1].Problem().Text, "is not open yet") {
 		t.Errorf("before Reconcile: %+v", states)
 	}
 

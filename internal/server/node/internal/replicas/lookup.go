@@ -12,10 +12,10 @@ import (
 
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/problem"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
@@ -95,30 +95,39 @@ type State struct {
 	Status   contract.Status
 	replica  Replica // nil for the catalog, and if none is open
 	closed   string  // why no replica is open; "" if one is
+	try      string  // the hint of the error that has closed it
 	stuck    string  // why the replica cannot commit; "" if it can
 	opening  bool    // the replica is about to be opened
 	Handover bool    // it lacks only a leader, and has just heard from the old or the new one
 	Unneeded bool    // nobody relies on this replica: it is joining or leaving, or a migration is filling it
 }
 
-// name returns the name of the keyspace and the number of the group.
-func (g State) name() string {
-	return fmt.Sprintf("%s group %v", strings.TrimPrefix(g.Keyspace, "_"), g.Status.Group)
+// problem returns a problem of the group. text follows its name.
+func (g State) problem(text string) *problem.Problem {
+	return &problem.Problem{Keyspace: strings.TrimPrefix(g.Keyspace, "_"), Group: g.Status.Group.String(), Text: text}
 }
 
-// Problem returns why a replica does not serve; "" if it does.
-func (g State) Problem() string {
+// Problem returns why a replica does not serve, or nil if it does.
+func (g State) Problem() (p *problem.Problem) {
+	leaderless := g.Status.Mode == store.CP && g.Status.Leader == ""
 	switch {
 	case g.closed != "":
-		return fmt.Sprintf("%s %s", g.name(), g.closed)
+		p = g.problem(" " + g.closed)
+		p.Try = g.try
+		return p
 	case !g.Status.Ready:
-		return fmt.Sprintf("%s: %s", g.name(), g.Status.Detail)
+		p = g.problem(": " + g.Status.Detail)
 	case g.stuck != "": // it is also the reason why a leader has stepped down
-		return g.name() + " " + g.stuck
-	case g.Status.Mode == store.CP && g.Status.Leader == "":
-		return g.name() + " has no leader"
+		return g.problem(" " + g.stuck)
+	case leaderless:
+		p = g.problem(" has no leader")
+	default:
+		return nil
 	}
-	return ""
+	if leaderless {
+		p.Kind = problem.NoLeader
+	}
+	return p
 }
 
 // handoverTime is how long a transfer of the leadership may take before the group counts as having no leader.
@@ -134,8 +143,8 @@ func (g State) inHandover(r Replica) bool {
 	return f.Leads || (f.Followed && f.Heard < handoverTime)
 }
 
-// Behind returns why a starting node must wait for the replica to catch up, or "". For since, see ap.Replica.Behind.
-func (g State) Behind(since time.Time) string {
+// Behind returns why a starting node must wait for the replica to catch up, or nil. For since, see ap.Replica.Behind.
+func (g State) Behind(since time.Time) *problem.Problem {
 	behind := g.opening
 	switch r := g.replica.(type) {
 	case CP:
@@ -144,9 +153,9 @@ func (g State) Behind(since time.Time) string {
 		behind = r.Behind(since)
 	}
 	if !behind || g.Unneeded {
-		return ""
+		return nil
 	}
-	return g.name() + " is catching up with the other members"
+	return g.problem(" is catching up with the other members")
 }
 
 // Detail is Problem without the name of the group. For a replica that serves it returns its remarks.
@@ -174,21 +183,12 @@ func (h *Host) States(t shard.Topology) []State {
 			g.Handover = g.inHandover(r)
 		} else {
 			err := *run.failed.Load()
-			g.closed, g.opening = whyClosed(err), errors.Is(err, errNotYet)
+			g.closed, g.try, g.opening = fmt.Sprintf("is not open: %v", err), store.AsError(err).Try, errors.Is(err, errNotYet)
 		}
 		all = append(all, g)
 	}
 	slices.SortFunc(all, func(a, b State) int { return CompareIDs(a.Status.Group, b.Status.Group) })
 	return all
-}
-
-// whyClosed describes a replica that has failed with err. It ends with the advice of err, which doctor shows.
-func whyClosed(err error) string {
-	text := fmt.Sprintf("is not open: %v", err)
-	if e, ok := errors.AsType[*store.Error](err); ok && e.Try != "" {
-		return hint.Attach(text, e.Try)
-	}
-	return text
 }
 
 // Statuses returns the status of the open replicas, except that of the catalog. The names of

@@ -8,11 +8,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/wake"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -270,7 +270,7 @@ func (s *Service) lost(group store.GroupID) error {
 // unreachable returns the error for writes of a session that no reachable member of the group has. silent
 // are the members that have not answered.
 func (s *Service) unreachable(group store.GroupID, silent []string, cause error) error {
-	e := &store.Error{Code: store.SessionUnreachable, Try: hint.SessionElsewhere.Try()}
+	e := hint.SessionElsewhere.On(&store.Error{Code: store.SessionUnreachable})
 	if len(silent) == 0 {
 		e.Msg, e.Cause = fmt.Sprintf("no reachable node has the writes that this session has seen (%s)", s.describe(group)), cause
 	} else {

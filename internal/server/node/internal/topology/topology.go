@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -19,7 +20,6 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/shard"
-	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -62,10 +62,9 @@ func (v *View) Keyspace(ctx context.Context, id uint64, name string) (*shard.Key
 		return &k, err
 	}
 	if p, ok := peer.FromContext(ctx); ok && p.Addr.String() == link.Client {
-		return nil, &store.Error{
+		return nil, hint.ListKeyspaces.On(&store.Error{
 			Code: store.Denied, Keyspace: contract.CatalogName, Msg: "the catalog's keyspace is for nodes",
-			Try: hint.ListKeyspaces.Try(),
-		}
+		})
 	}
 	return new(v.System()), nil
 }
