@@ -14,8 +14,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/dialkv/dialkv/internal/clusterversion"
 )
 
 // Pebble keeps large rows in blob files beside its tables, so that compactions need not write them
@@ -33,10 +31,9 @@ const blobSuffix = ".blob"
 // blobGarbage is the share of deleted rows in blob files above which Pebble rewrites the emptiest file.
 const blobGarbage = 0.3
 
-func (e *Engine) valueSeparation() pebble.ValueSeparationPolicy {
-	// The releases of the first cluster version can read blob files, but do not check them.
+func valueSeparation() pebble.ValueSeparationPolicy {
 	return pebble.ValueSeparationPolicy{
-		Enabled:               e.cfg.Version.Allows(clusterversion.LargeValues),
+		Enabled:               true,
 		MinimumSize:           LargeValue,
 		MaxBlobReferenceDepth: math.MaxInt32, // no row is written again only to be near its neighbors
 		TargetGarbageRatio:    blobGarbage,

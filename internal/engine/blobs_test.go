@@ -14,7 +14,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
@@ -32,10 +31,10 @@ func noise(seed, size int) []byte {
 func rowKey(i int) []byte { return fmt.Appendf(nil, "%05d", i) }
 
 // withBlob returns a disk whose rows are in one blob file, and its path.
-func withBlob(t *testing.T, v clusterversion.Version) (disk *vfs.MemFS, path string) {
+func withBlob(t *testing.T) (disk *vfs.MemFS, path string) {
 	t.Helper()
 	disk = vfs.NewCrashableMem()
-	e, err := Open(Config{Dir: "data", FS: disk, MemTable: 256 << 10, Version: clusterversion.NewLocal(v)})
+	e, err := Open(Config{Dir: "data", FS: disk, MemTable: 256 << 10})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,12 +51,6 @@ func withBlob(t *testing.T, v clusterversion.Version) (disk *vfs.MemFS, path str
 		path = "data/pebble/" + names[i]
 	}
 	return disk, path
-}
-
-func TestFirstVersionWritesNoBlobFile(t *testing.T) {
-	if _, path := withBlob(t, clusterversion.First); path != "" {
-		t.Errorf("it wrote %s", path)
-	}
 }
 
 // largeRowUsers read the rows of withBlob in all ways. They report a wrong row, and return an error.
@@ -102,7 +95,7 @@ func checkLargeRow(t *testing.T, i int, row []byte) error {
 func TestDamagedBlobFileFailsTheEngine(t *testing.T) {
 	var whole *vfs.MemFS
 	var path string
-	linktest.Bubble(t, func(t *testing.T) { whole, path = withBlob(t, clusterversion.Newest) }) // Pebble rewrites no file from the future
+	linktest.Bubble(t, func(t *testing.T) { whole, path = withBlob(t) }) // Pebble rewrites no file from the future
 	content := fileContent(t, whole, path)
 	size := int64(len(content))
 	for damage, do := range map[string]func(disk vfs.FS) error{
@@ -145,7 +138,7 @@ func TestDamagedBlobFileFailsTheEngine(t *testing.T) {
 
 func TestBlobFileThatCannotBeReadForARewriteFailsTheEngine(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
-		disk, path := withBlob(t, clusterversion.Newest)
+		disk, path := withBlob(t)
 		var bad atomic.Bool
 		e, err := Open(Config{Dir: "data", MemTable: 256 << 10, FS: errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if bad.Load() && op.Kind == errorfs.OpFileReadAt && op.Path == path {

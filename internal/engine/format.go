@@ -8,7 +8,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -44,6 +43,3 @@ func checkFormat(fs vfs.FS, dir string) error {
 	}
 	return e
 }
-
-// CanLink reports whether rows may have links. If not, an earlier release may have to read them.
-func (e *Engine) CanLink() bool { return e.cfg.Version.Allows(clusterversion.LargeValues) }

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
-
-	"github.com/dialkv/dialkv/internal/clusterversion"
 )
 
 // keyTally is reserved in a space that has a Tally. Its row holds the sum in eight bytes.
@@ -18,8 +16,8 @@ const tallyStepRows, tallyStepBytes = 1024, 1 << 20
 // Tally sums the sizes of the rows that have a prefix. Unlike Engine.GroupSize, it reflects each write and each
 // delete at once. The writer of the rows reports its changes with Add, and calls Save before each commit.
 //
-// Earlier releases would not update a stored sum, so none is stored while they may still run. Without one, the
-// writer calls Count until all rows are counted. Only Bytes may be called concurrently.
+// Without a stored sum, the writer calls Count until all rows are counted. Data directories of cluster versions
+// 1 to 4 have none. Only Bytes may be called concurrently.
 type Tally struct {
 	space  *Space
 	prefix []byte
@@ -28,8 +26,7 @@ type Tally struct {
 	sum      atomic.Int64
 	complete bool
 	next     string // unless complete, sum covers only the keys before this one
-	stored   bool   // the row exists
-	saved    int64  // its value
+	saved    int64  // the stored sum
 }
 
 // Tally loads the tally of a space. sizeOf returns the size of a stored row. All keys are without the prefix.
@@ -39,7 +36,7 @@ func (s *Space) Tally(prefix []byte, sizeOf func(key, row []byte) int) (*Tally, 
 	if err != nil || len(row) != 8 {
 		return t, err
 	}
-	t.stored, t.saved = true, int64(binary.BigEndian.Uint64(row))
+	t.saved = int64(binary.BigEndian.Uint64(row))
 	if s.e.ChecksCaches() {
 		return t, t.verify()
 	}
@@ -74,18 +71,18 @@ func (t *Tally) Add(key string, delta int) {
 // Save adds the sum to the batch that holds the changes, if it must be stored. It reports whether it did.
 func (t *Tally) Save(b *Batch) bool {
 	sum := t.sum.Load()
-	if !t.complete || sum == t.saved || !t.stored && !t.space.e.cfg.Version.Allows(clusterversion.StoredSizes) {
+	if !t.complete || sum == t.saved {
 		return false
 	}
 	b.Set([]byte(keyTally), binary.BigEndian.AppendUint64(nil, uint64(sum)))
-	t.stored, t.saved = true, sum
+	t.saved = sum
 	return true
 }
 
 // Reset starts over with the rows of another prefix. The caller must commit b, and then call Count.
 func (t *Tally) Reset(b *Batch, prefix []byte) {
 	b.Delete([]byte(keyTally))
-	t.prefix, t.complete, t.next, t.stored, t.saved = prefix, false, "", false, 0
+	t.prefix, t.complete, t.next, t.saved = prefix, false, "", 0
 	t.sum.Store(0)
 }
 

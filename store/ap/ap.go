@@ -80,9 +80,9 @@ func Open(cfg Config) (*Replica, error) {
 	}
 	on := cfg.Events
 	a, err := state.Open(state.Config{
-		Node: cfg.Node, Group: cfg.Group, Placement: cfg.Placement, Policy: cfg.Policy, Durability: cfg.Durability, ManyGroupDeps: cfg.ManyGroupDeps,
+		Node: cfg.Node, Group: cfg.Group, Placement: cfg.Placement, Policy: cfg.Policy, Durability: cfg.Durability,
 		LogBytes: cfg.LogBytes, Engine: cfg.Engine, Memory: cfg.Memory, Recent: cfg.Recent, Rounds: cfg.Rounds, Clock: cfg.Clock, Tap: cfg.Tap,
-		CompactActors: cfg.CompactActors, Ready: on.Ready, Committed: on.Committed, Emptied: on.Emptied, Refilled: on.Refilled,
+		Ready: on.Ready, Committed: on.Committed, Emptied: on.Emptied, Refilled: on.Refilled,
 		LogBudget: cfg.LogBudget, Gate: cfg.Gate,
 	})
 	if err != nil {

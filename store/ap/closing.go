@@ -63,7 +63,7 @@ func (r *Replica) Closing() (Closing, bool) {
 	}
 	c := Closing{Epoch: p.Epoch, placed: p, known: known, asked: r.reachable(p.Members)}
 	open := slices.Collect(maps.Keys(vector.Open()))
-	if crowded && vector.Base() == known && r.applier.CompactActors() {
+	if crowded && vector.Base() == known {
 		c.crowd = r.mayHaveEnded(known, open)
 	}
 	if len(c.asked) < len(p.Members) {

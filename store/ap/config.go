@@ -45,12 +45,6 @@ type Config struct {
 	LogBytes uint64
 	// LogBudget also limits the log, together with those of other replicas. It is optional.
 	LogBudget *LogBudget
-	// ManyGroupDeps is optional. While it returns true, only the size of the group's dependencies is limited, and
-	// not the number of their groups.
-	ManyGroupDeps func() bool
-	// CompactActors is optional. It reports whether all members run a release with cluster version 5, and always will.
-	// Then counters merge the sums of closed actors, and vectors stay short while a member is away.
-	CompactActors func() bool
 	// Gate returns which writes the replica accepts now. It must not wait. If it is nil, the gate is open.
 	Gate func() logpb.Gate
 	// Engine holds the state, in a space for this group. The caller owns it, and closes it after
@@ -80,8 +74,8 @@ type Config struct {
 	Alive func(peer string) bool
 	// Pace, if set, is called before so many received bytes are applied. It may wait to limit their rate.
 	Pace func(ctx context.Context, bytes int)
-	// WindowBudget gives each incoming stream a flow-control window, and limits them together with those of other
-	// replicas. Without it, only the streams of Peers limit how far a sender is ahead.
+	// WindowBudget lets the flow-control windows of incoming streams grow, and limits them together with those of
+	// other replicas. Without it they keep their initial size.
 	WindowBudget *WindowBudget
 }
 

@@ -28,7 +28,7 @@ type ledger struct {
 }
 
 func runLedger(t *testing.T, d store.Durability, seed uint64, f func(*ledger)) {
-	cfg := Config{Policy: store.Counter, Durability: d, LogBytes: 8 << 10, CompactActors: func() bool { return true }}
+	cfg := Config{Policy: store.Counter, Durability: d, LogBytes: 8 << 10}
 	run(t, 3, cfg, func(w *world) {
 		time.Sleep(time.Second)
 		f(&ledger{&closed{world: w}, rand.New(rand.NewPCG(seed, 86)), map[causal.Dot]int64{}, map[causal.Dot]*causal.History{}, map[string]*causal.History{}})

@@ -45,11 +45,8 @@ type Config struct {
 	Events     Events
 	Clock      func() time.Time // the wall clock, to which revisions skip; nil is time.Now
 	Tap        tap.Port         // takes reports about messages and values; optional
-	// Version limits the commands that the replica proposes, and the snapshots that it writes. nil is the newest.
+	// Version limits the log entries that the replica proposes. nil is the newest.
 	Version *clusterversion.Local
-	// ManyGroupDeps is optional. While it returns true, only the size of the group's dependencies is limited, and not
-	// their number of groups. All members must support that, and it must not become false again.
-	ManyGroupDeps func() bool
 	// DiskLatency measures the disk at start. If it is nil, the replica writes a few small files to
 	// do so, or measures nothing if the engine's file system is not the real one.
 	DiskLatency func() time.Duration
@@ -88,8 +85,7 @@ type Compaction struct {
 	Trailing uint64
 	// Bytes is how much the log keeps, unless that is more than Trailing entries. It is at least an
 	// eighth of the group's size on disk. The log is cut whenever it has grown by a quarter of this.
-	// In cluster version 1, it is cut when it has grown by Bytes, and by twice the size of the
-	// last snapshot. Default 64 MiB.
+	// Default 64 MiB.
 	Bytes uint64
 	// Interval is how often Raft compares the log with Threshold. The actual time is random,
 	// between Interval and twice as long. Default 2 min.

@@ -65,7 +65,7 @@ func (r *Replica) Replace(ctx context.Context, old, by token.Deps) error {
 	if err := r.group.CheckLeader(ctx); err != nil {
 		return r.opError(err, "settle")
 	}
-	// Replicas of every release know these two commands, and apply an entry as a whole.
+	// Replicas apply an entry as a whole.
 	p := newPending(ctx, &logpb.Command{Op: logpb.Command_OP_TRANSACT, Txn: &logpb.Txn{}, Deps: by.Encode()})
 	p.before, p.ownEntry = &logpb.Command{Op: logpb.Command_OP_SETTLE, Deps: old.Encode()}, true
 	err := r.reserve(ctx, p, old)
@@ -104,18 +104,17 @@ func (r *Replica) reserve(ctx context.Context, p *pending, freed token.Deps) err
 		return err
 	}
 	p.deps = d.Without(r.cfg.Group)
-	p.command.ManyGroups = r.cfg.ManyGroupDeps != nil && r.cfg.ManyGroupDeps()
+	p.command.ManyGroups = true
 	return r.room.add(p, p.deps, func() token.Deps { return r.Deps().Beyond(freed) })
 }
 
-// joinDeps moves the dependencies of several commands into one empty transaction in front of them, which replicas
-// of every release apply. Each replica then joins them once. The group also notes those of a command that fails.
+// joinDeps moves the dependencies of several commands into one empty transaction in front of them. Each replica
+// then joins them once. The group also notes those of a command that fails.
 func joinDeps(batch []*pending) {
 	var all []token.Deps
-	many := false
 	for _, c := range batch {
 		if !c.deps.Empty() {
-			all, many = append(all, c.deps), many || c.command.ManyGroups
+			all = append(all, c.deps)
 		}
 	}
 	if len(all) < 2 {
@@ -126,7 +125,7 @@ func joinDeps(batch []*pending) {
 			c.command.Deps, c.command.ManyGroups = nil, false
 		}
 	}
-	batch[0].before = &logpb.Command{Op: logpb.Command_OP_TRANSACT, Txn: &logpb.Txn{}, Deps: token.JoinAll(all).Encode(), ManyGroups: many}
+	batch[0].before = &logpb.Command{Op: logpb.Command_OP_TRANSACT, Txn: &logpb.Txn{}, Deps: token.JoinAll(all).Encode(), ManyGroups: true}
 }
 
 // add reserves room for d until p has ended. inState returns the dependencies that the state will keep.
@@ -138,13 +137,13 @@ func (room *reservations) add(p *pending, d token.Deps, inState func() token.Dep
 	}
 	// The state is read after the list, so that it includes the commands that have left the list.
 	joined := room.joined.Join(d)
-	if len(room.list) == 0 || inState().Join(joined).CheckLimits(p.command.ManyGroups) != nil {
+	if len(room.list) == 0 || inState().Join(joined).CheckLimits(true) != nil {
 		room.list, room.joined = slices.DeleteFunc(room.list, reservation.ended), token.Deps{}
 		for _, other := range room.list {
 			room.joined = room.joined.Join(other.deps)
 		}
 		joined = room.joined.Join(d)
-		if err := inState().Join(joined).CheckLimits(p.command.ManyGroups); err != nil {
+		if err := inState().Join(joined).CheckLimits(true); err != nil {
 			return err
 		}
 	}

@@ -192,24 +192,28 @@ func TestRestoreBeginsWithoutDependencies(t *testing.T) {
 	})
 }
 
-func seenOfMany(t *testing.T, first, n uint64) (d token.Deps) {
+// fullFrom returns as many dependencies as a group may have, on the keyspaces from first on.
+func fullFrom(t *testing.T, first uint64) (d token.Deps) {
 	t.Helper()
-	for i := range n {
-		d = d.Join(seenOf(t, first+i, 1))
+	for keyspace := first; ; keyspace++ {
+		more := d.Join(seenOf(t, keyspace, 1))
+		if more.CheckLimits(true) != nil {
+			return d
+		}
+		d = more
 	}
-	return d
 }
 
 func TestFullGroupReplacesItsDependenciesByAMark(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		full, mark := seenOfMany(t, 100, token.MaxGroups-1), seenOf(t, contract.CatalogKeyspace, 7)
+		full, mark := fullFrom(t, 100), seenOf(t, contract.CatalogKeyspace, 1<<60)
 		c.depend("k", full)
 		leader := c.leader().replica
 		if err := leader.Replace(within(t, time.Second), seenOf(t, 99, 1), mark); !errors.Is(err, store.TooManyDeps) {
 			t.Errorf("a replacement that frees no room: %v", err)
 		}
-		if err := leader.Replace(within(t, time.Second), seenOfMany(t, 101, 30), mark); err != nil {
+		if err := leader.Replace(within(t, time.Second), full.Beyond(seenOf(t, 100, 1)), mark); err != nil {
 			t.Fatal(err)
 		}
 		for _, m := range c.nodes {
@@ -229,7 +233,7 @@ func TestWriteWithoutRoomCanBeRepeatedUnderItsNumber(t *testing.T) {
 		leader, refused := c.leader().replica, make(chan store.Command, 2)
 		var running sync.WaitGroup
 		for number := uint64(1); number <= 2; number++ {
-			put := store.Command{Op: store.Put, Key: "k", Deps: seenOfMany(t, 100*number, 20).Encode(), Request: store.Request{Session: opened.Revision, Number: number}}
+			put := store.Command{Op: store.Put, Key: "k", Deps: fullFrom(t, 10_000*number).Encode(), Request: store.Request{Session: opened.Revision, Number: number}}
 			running.Go(func() {
 				if _, err := leader.Write(within(t, time.Second), put); errors.Is(err, store.TooManyDeps) {
 					refused <- put
@@ -240,7 +244,7 @@ func TestWriteWithoutRoomCanBeRepeatedUnderItsNumber(t *testing.T) {
 			t.Fatalf("%d of 2 writes were refused", len(refused))
 		}
 		put := <-refused
-		put.Deps = seenOf(t, contract.CatalogKeyspace, 7).Encode()
+		put.Deps = nil
 		if _, err := leader.Write(within(t, time.Second), put); err != nil {
 			t.Error(err)
 		}

@@ -2,6 +2,7 @@ package cp
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -11,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
+	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
 
 // AnyTrailing lets a configuration keep fewer entries behind a snapshot than is sound.
@@ -34,6 +36,26 @@ func (r *Replica) FirstLog() uint64 {
 		panic(err)
 	}
 	return first
+}
+
+// WriteCopy stores a snapshot with the whole state. The replica notices it when it is next opened.
+func (r *Replica) WriteCopy() error {
+	state, err := r.machine.Snapshot()
+	if err != nil {
+		return err
+	}
+	defer state.Release()
+	snaps, err := raftlog.OpenSnapshots(r.cfg.Engine, r.cfg.Group, func(*raft.SnapshotMeta) {}, nil)
+	if err != nil {
+		return err
+	}
+	index, term := state.Applied()
+	members := r.group.Internals().Raft.GetConfiguration().Configuration()
+	out, err := snaps.Create(raft.SnapshotVersionMax, index, term, members, r.ConfigurationIndex(), nil)
+	if err != nil {
+		return err
+	}
+	return errors.Join(state.Write(out, index, term), r.cfg.Engine.Sync(), out.Close())
 }
 
 // TransferBlindly lets Raft hand leadership over without a look at the target.

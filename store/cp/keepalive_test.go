@@ -152,11 +152,9 @@ func TestNewLeadersRestartALeaseAtMostTwice(t *testing.T) {
 	for name, tt := range map[string]struct {
 		ttl      time.Duration
 		restarts time.Duration
-		legacy   []string
 	}{
-		"short":        {ttl: time.Minute, restarts: 2},
-		"long":         {ttl: time.Hour},
-		"not upgraded": {ttl: time.Minute, legacy: []string{"n1", "n2", "n3"}},
+		"short": {ttl: time.Minute, restarts: 2},
+		"long":  {ttl: time.Hour},
 	} {
 		onSlowCluster(t, name, 3, func(t *testing.T, c slowCluster) {
 			const term = 2 * time.Second
@@ -168,7 +166,7 @@ func TestNewLeadersRestartALeaseAtMostTwice(t *testing.T) {
 				c.passLeadership()
 			}
 			c.wantTimeLeft(tt.ttl - (4-tt.restarts)*term)
-		}, tt.legacy...)
+		})
 	}
 }
 

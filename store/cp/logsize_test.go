@@ -14,8 +14,8 @@ import (
 // Raft alone would keep thousands of entries, each of which can have a megabyte.
 func TestLogOfLargeValuesIsCut(t *testing.T) {
 	linktest.Large(t)
-	inBothFormats(t, func(t *testing.T, start starter) {
-		c := start(t, 3, func(cfg *cp.Config) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *cp.Config) {
 			cfg.Compaction = cp.Compaction{Bytes: 128 << 10, History: 32 << 10}
 		})
 		big := strings.Repeat("x", 8<<10)
@@ -42,8 +42,8 @@ func TestLogOfLargeValuesIsCut(t *testing.T) {
 
 // A node that is restarted often would otherwise never reach the limit.
 func TestLogSizeCountsEntriesFromBeforeARestart(t *testing.T) {
-	inBothFormats(t, func(t *testing.T, start starter) {
-		c := start(t, 1, func(cfg *cp.Config) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *cp.Config) {
 			cfg.Compaction = cp.Compaction{Bytes: 128 << 10, History: 32 << 10}
 		})
 		for range 10 {

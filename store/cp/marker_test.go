@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,7 +15,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
@@ -91,48 +89,35 @@ func TestNoMemberKeepsACopyOfItsState(t *testing.T) {
 	})
 }
 
-func TestUpgradeReplacesCopiesWithoutWrites(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		c := newLegacyCluster(t, 3, frequent)
-		c.advance(30, 100)
-		c.advance(30, 100)
-		want := c.contents(c.leader())
-		for _, m := range c.nodes {
-			if markers, copies := m.snapshotFiles(t); markers > 0 || copies != 2 {
-				t.Errorf("before the upgrade %s has %d markers and %d copies", m.name, markers, copies)
-			}
-		}
-		c.legacy = nil
-		stopped := c.follower()
-		disk := c.crash(stopped)
-		for _, m := range c.nodes {
-			m.version.Raise(clusterversion.Newest)
-		}
-		c.start(stopped.name, disk, c.names)
-		for _, m := range c.nodes {
-			if m.wantOnlyMarkers(t); c.contents(m) != want {
-				t.Errorf("the upgrade has changed the keys of %s", m.name)
-			}
-		}
-	})
+// writeCopy stores a snapshot of the kind that data directories of cluster version 1 have.
+func (m *member) writeCopy(t *testing.T) {
+	t.Helper()
+	if err := m.replica.WriteCopy(); err != nil {
+		t.Fatal(err)
+	}
 }
 
-func TestSnapshotsPassBetweenUpgradedAndLegacyMembers(t *testing.T) {
-	for name, legacy := range map[string][]string{"to legacy": {"n3"}, "from legacy": {"n1", "n2"}} {
-		t.Run(name, func(t *testing.T) {
-			linktest.Bubble(t, func(t *testing.T) {
-				c := newClusterOn(t, 3, frequent, plainDisk, legacy...)
-				disk := c.crash(c.nodes["n3"])
-				c.advance(60, 2<<10)
-				back := c.start("n3", disk, c.names)
-				c.wantInstalled(back, 1)
-				if markers, copies := back.snapshotFiles(t); markers+copies != 1 || (copies == 1) != slices.Contains(legacy, "n3") {
-					t.Errorf("the receiver has %d markers and %d copies", markers, copies)
-				}
-				c.wantInstalled(c.start("n3", c.crash(back), c.names), 1)
-			})
-		})
-	}
+func TestStoredCopiesAreReplacedWithoutWrites(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		m := c.leader()
+		for _, key := range []string{"a", "b"} {
+			c.put(key, strings.Repeat("v", 2<<10))
+			m.writeCopy(t)
+		}
+		c.put("c", "after the copies")
+		want, disk := c.contents(m), c.crash(m)
+		if markers, copies := m.snapshotFiles(t); markers > 0 || copies != 2 {
+			t.Fatalf("the disk has %d markers and %d copies", markers, copies)
+		}
+
+		m = c.start(m.name, disk, c.names)
+
+		m.wantOnlyMarkers(t)
+		if c.contents(m) != want {
+			t.Error("the keys have changed")
+		}
+	})
 }
 
 // The member replaces a copy, takes a marker, installs a snapshot and replaces that. Before each operation on
@@ -162,15 +147,13 @@ func TestMemberRecoversFromACrashAtEveryStepOfItsSnapshots(t *testing.T) {
 		}))
 	}
 	linktest.Bubble(t, func(t *testing.T) {
-		c := newClusterOn(t, 3, frequent, record, "n3")
+		c := newClusterOn(t, 3, frequent, record)
 		c.advance(10, 100)
-		<-time.After(time.Second)
+		c.nodes["n3"].writeCopy(t)
 		mu.Lock()
 		crashes = nil
 		mu.Unlock()
-		c.legacy = nil
-		c.nodes["n3"].version.Raise(clusterversion.Newest)
-		c.nodes["n3"].wantOnlyMarkers(t)
+		c.start("n3", c.crash(c.nodes["n3"]), c.names).wantOnlyMarkers(t)
 		c.advance(11, 100)
 		disk := c.crash(c.nodes["n3"])
 		c.advance(60, 100)

@@ -23,8 +23,8 @@ func countAndRead() store.Command {
 
 func TestPostponedWritesAreAppliedOnce(t *testing.T) {
 	const callers = 24
-	inBothFormats(t, func(t *testing.T, start starter) {
-		c := start(t, 3, nil)
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
 		c.put("large", strings.Repeat("x", store.MaxValue))
 		leader := c.leader()
 		session, err := c.write(store.Command{Op: store.OpenSession})

@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
@@ -79,20 +78,6 @@ func TestLargeDeleteSurvivesAPowerCutOfAllMembers(t *testing.T) {
 			if page, err := m.replica.Read(within(t, time.Minute), store.Query{Count: true}); err != nil || page.Count != 1 {
 				t.Errorf("%s has %d keys, %v", m.name, page.Count, err)
 			}
-		}
-	})
-}
-
-func TestDeletePrefixIsProposedOnlyAfterTheUpgrade(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		c := newLegacyCluster(t, 1, nil)
-		c.put("a", "v")
-		if _, err := c.write(store.Command{Op: store.DeletePrefix, Prefix: "a"}); !errors.Is(err, store.Unsupported) {
-			t.Errorf("before the upgrade: %v", err)
-		}
-		c.leader().version.Raise(clusterversion.Newest)
-		if r, err := c.write(store.Command{Op: store.DeletePrefix, Prefix: "a"}); err != nil || r.Deleted != 1 {
-			t.Errorf("after the upgrade: %+v, %v", r, err)
 		}
 	})
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
@@ -175,8 +174,8 @@ func (s *stalled) Read(b []byte) (int, error) {
 // keep another from its turn. Members crash in the middle, too, and take a snapshot.
 func TestRestoreIsWholeOrNotAtAll(t *testing.T) {
 	linktest.Large(t)
-	inBothFormats(t, func(t *testing.T, start starter) {
-		c := start(t, 3, frequent)
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, frequent)
 		for i := range 8 {
 			c.put(fmt.Sprint("k", i), strings.Repeat("x", 300<<10))
 		}
@@ -196,7 +195,7 @@ func TestRestoreIsWholeOrNotAtAll(t *testing.T) {
 		<-in.reached
 		<-time.After(time.Second) // what was read has been proposed
 		for _, m := range c.nodes {
-			if err := m.replica.Snapshot(within(t, 10*time.Second)); (err == nil) != m.version.Allows(clusterversion.SnapshotMarkers) {
+			if err := m.replica.Snapshot(within(t, 10*time.Second)); err != nil {
 				t.Errorf("a snapshot of %s between the pieces of a restore: %v", m.name, err)
 			}
 		}
@@ -279,7 +278,7 @@ func TestARestoreOutlivesATermThatIsOpenedAgain(t *testing.T) {
 // told that nothing was changed, and may begin anew.
 func TestARestoreIsOfOneTerm(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
-		c := newLegacyCluster(t, 3, nil) // takes no snapshot while rows are staged
+		c := newCluster(t, 3, nil)
 		for i := range 8 {
 			c.put(fmt.Sprint("k", i), strings.Repeat("x", 300<<10))
 		}
@@ -294,11 +293,6 @@ func TestARestoreIsOfOneTerm(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.put("between", hand.to.name)
-		}
-		for _, m := range c.nodes {
-			if err := m.replica.Snapshot(within(t, 10*time.Second)); err != nil {
-				t.Errorf("%s takes no snapshot after the term of a restore: %v", m.name, err)
-			}
 		}
 		goOn()
 		err := <-ended
@@ -363,38 +357,6 @@ func TestExpiryQueuedBeforeARestoreEndsNothingAfterIt(t *testing.T) {
 			})
 		})
 	}
-}
-
-// A restore that was given up, at whatever point, keeps the group from no snapshot.
-func TestRestoreThatWasGivenUpLeavesSnapshotsPossible(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		c := newLegacyCluster(t, 3, nil) // takes no snapshot while rows are staged
-		c.put("k", "v")
-		snapshot := c.save()
-		leader := c.leader()
-		busy := func(ctx context.Context) {
-			for i := range 8 {
-				go func() {
-					for ctx.Err() == nil {
-						_, _ = leader.replica.Write(ctx, store.Command{Op: store.Put, Key: fmt.Sprint("busy", i), Value: []byte("x")})
-					}
-				}()
-			}
-		}
-		for patience := time.Millisecond; patience < 6*time.Millisecond; patience += 200 * time.Microsecond {
-			ctx, stop := context.WithCancel(t.Context())
-			busy(ctx)
-			<-time.After(10 * time.Millisecond)
-			short, cancel := context.WithTimeout(t.Context(), patience)
-			_, _ = leader.replica.Restore(short, anySnapshot, bytes.NewReader(snapshot))
-			cancel()
-			stop()
-			<-time.After(3 * time.Second)
-			if err := leader.replica.Snapshot(within(t, 5*time.Second)); err != nil {
-				t.Fatalf("a restore was given up after %v, and then: %v", patience, err)
-			}
-		}
-	})
 }
 
 // A session from before a restore may no more write than it may read.

@@ -67,8 +67,8 @@ func TestFullTableEvictsTheLongestIdleSession(t *testing.T) {
 }
 
 func TestWriteOfAnEvictedSessionIsNotAppliedAgain(t *testing.T) {
-	inBothFormats(t, func(t *testing.T, start starter) {
-		c := start(t, 3, func(cfg *cp.Config) { cfg.Compaction.Sessions = 1 })
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *cp.Config) { cfg.Compaction.Sessions = 1 })
 		evicted := c.openSession("")
 		if err := c.increment(evicted); err != nil {
 			t.Fatal(err)

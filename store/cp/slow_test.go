@@ -29,14 +29,14 @@ type slowCluster struct {
 	disks     map[string]*engine.Pace
 }
 
-func onSlowCluster(t *testing.T, name string, size int, test func(*testing.T, slowCluster), legacy ...string) {
+func onSlowCluster(t *testing.T, name string, size int, test func(*testing.T, slowCluster)) {
 	t.Run(name, func(t *testing.T) {
 		linktest.Bubble(t, func(t *testing.T) {
 			c := slowCluster{disks: make(map[string]*engine.Pace)}
 			c.cluster = newClusterOn(t, size, func(cfg *cp.Config) { cfg.Timing = cp.Timing{} }, func(name string, fs vfs.FS) vfs.FS {
 				c.disks[name] = new(engine.Pace)
 				return engine.Slow(fs, c.disks[name])
-			}, legacy...)
+			})
 			c.put("k", "v")
 			time.Sleep(time.Second)
 			c.first = c.leader()
@@ -89,13 +89,11 @@ func TestLargestValueIsSentOnceOnSlowHardware(t *testing.T) {
 	for name, tt := range map[string]struct {
 		rule     link.Rule
 		transfer time.Duration
-		legacy   []string
 	}{
-		"fast":         {},
-		"narrow":       {rule: link.Rule{Bandwidth: narrowest}, transfer: once},
-		"shared":       {rule: link.Rule{Uplink: narrowest}, transfer: 2 * once},
-		"distant":      {rule: link.Rule{Uplink: narrowest, Delay: 40 * time.Millisecond}, transfer: 2 * once},
-		"not upgraded": {rule: link.Rule{Bandwidth: narrowest}, transfer: once, legacy: []string{"n1", "n2", "n3"}},
+		"fast":    {},
+		"narrow":  {rule: link.Rule{Bandwidth: narrowest}, transfer: once},
+		"shared":  {rule: link.Rule{Uplink: narrowest}, transfer: 2 * once},
+		"distant": {rule: link.Rule{Uplink: narrowest, Delay: 40 * time.Millisecond}, transfer: 2 * once},
 	} {
 		for _, disks := range []int{0b000, 0b111} {
 			onSlowCluster(t, fmt.Sprintf("%s/disks %03b", name, disks), 3, func(t *testing.T, c slowCluster) {
@@ -109,7 +107,7 @@ func TestLargestValueIsSentOnceOnSlowHardware(t *testing.T) {
 					t.Error(err)
 				}
 				c.wantWrite(t, 10*slowestSync)
-			}, tt.legacy...)
+			})
 		}
 	}
 }

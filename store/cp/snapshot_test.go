@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
@@ -18,8 +19,8 @@ import (
 func frequent(cfg *cp.Config) { cfg.Compaction = cp.Compaction{Threshold: 20, Trailing: 40} }
 
 func TestFollowerBehindTheLogCatchesUpFromASnapshotWithItsSessions(t *testing.T) {
-	inBothFormats(t, func(t *testing.T, start starter) {
-		c := start(t, 3, frequent)
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, frequent)
 		open, err := c.write(store.Command{Op: store.OpenSession})
 		if err != nil {
 			t.Fatal(err)
@@ -64,35 +65,40 @@ func TestFollowerBehindTheLogCatchesUpFromASnapshotWithItsSessions(t *testing.T)
 }
 
 func TestFlippedByteInASnapshotIsDetected(t *testing.T) {
-	inBothFormats(t, func(t *testing.T, start starter) {
-		c := start(t, 1, frequent)
-		for i := range 100 {
-			c.put("k", fmt.Sprint("v", i))
-		}
-		if err := c.leader().replica.Snapshot(within(t, 5*time.Second)); err != nil {
-			t.Fatal(err)
-		}
-		disk := c.crash(c.leader())
-		names, err := disk.List("/data/snapshots/7-0")
-		if err != nil || len(names) == 0 {
-			t.Fatalf("no snapshot: %v, %v", names, err)
-		}
-		flip(t, disk, "/data/snapshots/7-0/"+names[len(names)-1])
-		e, err := engine.Open(engine.Config{Dir: "/data", FS: disk})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer e.Close()
-		ep, err := c.net.Endpoint("again")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer ep.Close()
-		_, err = cp.Open(cp.Config{Node: "n1", Group: group, Engine: e, Mux: cp.NewMux(ep), Peers: peers{ep}})
-		if !errors.Is(err, engine.ErrCorrupt) {
-			t.Errorf("opened a replica on a flipped snapshot: %v", err)
-		}
-	})
+	for name, take := range map[string]func(*testing.T, *cp.Replica) error{
+		"marker": func(t *testing.T, r *cp.Replica) error { return r.Snapshot(within(t, 5*time.Second)) },
+		"copy":   func(_ *testing.T, r *cp.Replica) error { return r.WriteCopy() },
+	} {
+		linktest.Bubble(t, func(t *testing.T) {
+			c := newCluster(t, 1, frequent)
+			for i := range 100 {
+				c.put("k", fmt.Sprint("v", i))
+			}
+			if err := take(t, c.leader().replica); err != nil {
+				t.Fatal(err)
+			}
+			disk := c.crash(c.leader())
+			names, err := disk.List("/data/snapshots/7-0")
+			if err != nil || len(names) == 0 {
+				t.Fatalf("no snapshot: %v, %v", names, err)
+			}
+			flip(t, disk, "/data/snapshots/7-0/"+names[len(names)-1])
+			e, err := engine.Open(engine.Config{Dir: "/data", FS: disk})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer e.Close()
+			ep, err := c.net.Endpoint("again")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer ep.Close()
+			_, err = cp.Open(cp.Config{Node: "n1", Group: group, Engine: e, Mux: cp.NewMux(ep), Peers: peers{ep}})
+			if !errors.Is(err, engine.ErrCorrupt) {
+				t.Errorf("opened a replica on a flipped %s: %v", name, err)
+			}
+		})
+	}
 }
 
 // flip inverts a byte in the middle of a file.

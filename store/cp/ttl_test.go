@@ -3,13 +3,11 @@ package cp_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
@@ -100,39 +98,13 @@ func TestTransactionIsLimitedByTheValuesThatItReadsAndWritesAgain(t *testing.T) 
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		put := c.do(store.Command{Op: store.Put, Key: "k", Value: make([]byte, store.MaxValue)})
-		for step, n := range map[*store.Step]int{{Op: store.SetTTL, Key: "k", TTL: time.Hour}: 3, {Op: store.Get, Key: "k"}: store.MaxSteps + 1} {
+		for step, n := range map[*store.Step]int{{Op: store.SetTTL, Key: "k", TTL: time.Hour}: 3, {Op: store.Get, Key: "k"}: 5} {
 			if _, err := c.write(transaction(slices.Repeat([]store.Step{*step}, n)...)); !errors.Is(err, store.TooLarge) {
 				t.Errorf("%d times %v: %v", n, step.Op, err)
 			}
 		}
 		if r := c.do(store.Command{Op: store.SetTTL, Key: "k", TTL: time.Hour}); r.Replaced != put.Revision {
 			t.Errorf("a refused transaction has changed the key: %+v", r)
-		}
-	})
-}
-
-func TestNewUsesOfTTLsAndLongTransactionsWaitForTheUpgrade(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		c := newLegacyCluster(t, 1, nil)
-		gets := slices.Repeat([]store.Step{{Op: store.Get, Key: "k"}}, store.MaxSteps+1)
-		commands := []store.Command{transaction(gets...)}
-		for _, s := range []store.Step{
-			{Op: store.SetTTL, TTL: time.Hour}, {Op: store.RemoveTTL}, {Op: store.Put, KeepTTL: true}, {Op: store.Increment, TTL: time.Hour},
-		} {
-			s.Key = fmt.Sprint(s.Op)
-			commands = append(commands, store.Command{Op: s.Op, Key: s.Key, TTL: s.TTL, KeepTTL: s.KeepTTL}, transaction(s))
-		}
-		commands = append(commands, store.Command{Op: store.Transact, Txn: &store.Txn{Else: []store.Step{{Op: store.Put, Key: "k", TTL: time.Hour}}}})
-		for i, command := range commands {
-			if _, err := c.write(command); !errors.Is(err, store.Unsupported) {
-				t.Errorf("command %d before the upgrade: %v", i, err)
-			}
-		}
-		c.putFor("k", store.MaxKeyTTL)
-		c.do(transaction(gets[1:]...))
-		c.leader().version.Raise(clusterversion.Newest)
-		for _, command := range commands {
-			c.do(command)
 		}
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -27,7 +26,7 @@ import (
 func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Result, err error) {
 	defer func() {
 		if err != nil {
-			err = r.opError(r.group.Redirect(ctx, err), c.Name())
+			err = r.opError(r.group.Redirect(err), c.Name())
 		}
 	}()
 	if err := r.admit(ctx, &c); err != nil {
@@ -35,9 +34,9 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 	}
 	began := time.Now()
 	command := commandOf(&c)
-	command.Grant = c.Enqueue && r.cfg.Version.Allows(clusterversion.LockLeases)
-	command.Extendable = (command.Grant || c.Op == store.Grant || c.Op == store.KeepAlive) && r.cfg.Version.Allows(clusterversion.LeaseExtensions)
-	if c.Op == store.KeepAlive && command.Extendable && c.Request.Number == 0 {
+	command.Grant = c.Enqueue
+	command.Extendable = c.Enqueue || c.Op == store.Grant || c.Op == store.KeepAlive
+	if c.Op == store.KeepAlive && c.Request.Number == 0 {
 		if result, err := r.extendLease(ctx, c.Lease); err != nil || result.TTL > 0 {
 			return result, err
 		}
@@ -129,9 +128,6 @@ func (r *Replica) admit(ctx context.Context, c *store.Command) error {
 	}
 	if err := r.group.CheckLeader(ctx); err != nil {
 		return err
-	}
-	if f, ok := clusterversion.NeededBy(*c); ok && !r.cfg.Version.Allows(f) {
-		return f.Refusal()
 	}
 	// The session may have seen the group before it was restored. A leader has everything else that
 	// a session can have seen, or it cannot commit the command.

@@ -2,7 +2,6 @@ package storetest
 
 import (
 	"bytes"
-	"fmt"
 
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
@@ -51,10 +50,12 @@ var depsTests = []contractTest{
 		g.wantDeps("a read", g.holds("k", "v").Deps, nil)
 	}},
 	{name: "a write that depends on too many groups is rejected", check: func(g *group) {
-		for i := range uint64(token.MaxGroups - 1) {
-			g.do(store.Command{Op: store.Put, Key: fmt.Sprint("k", i), Value: []byte("v"), Deps: g.depsOn(2+i, 1)})
+		var full []uint64
+		for keyspace := uint64(2); g.fits(g.depsOn(append(full, keyspace, 1)...)); keyspace++ {
+			full = append(full, keyspace, 1)
 		}
-		g.refused(store.TooLarge, store.Command{Op: store.Put, Key: "more", Value: []byte("v"), Deps: g.depsOn(2+token.MaxGroups, 1)})
+		g.do(store.Command{Op: store.Put, Key: "k", Value: []byte("v"), Deps: g.depsOn(full...)})
+		g.refused(store.TooLarge, store.Command{Op: store.Put, Key: "more", Value: []byte("v"), Deps: g.depsOn(1<<20, 1<<40)})
 		g.holds("more")
 		g.do(store.Command{Op: store.Put, Key: "same", Value: []byte("v"), Deps: g.depsOn(2, 9)})
 	}},
@@ -64,15 +65,21 @@ var depsTests = []contractTest{
 // arguments are pairs of a keyspace and a revision.
 func (g *group) depsOn(keyspacesAndN ...uint64) store.Deps {
 	g.Helper()
-	var all token.Deps
+	var all []token.Deps
 	for i := 0; i < len(keyspacesAndN); i += 2 {
 		one, err := token.DepsOf(store.GroupID{Keyspace: 1000 + keyspacesAndN[i]}, token.EncodeEntry([]token.Component{{N: keyspacesAndN[i+1]}}))
 		if err != nil {
 			g.Fatal(err)
 		}
-		all = all.Join(one)
+		all = append(all, one)
 	}
-	return all.Encode()
+	return token.JoinAll(all).Encode()
+}
+
+// fits reports whether a group may have these dependencies.
+func (g *group) fits(encoded store.Deps) bool {
+	d, err := token.DecodeDeps(encoded)
+	return err == nil && d.CheckLimits(true) == nil
 }
 
 // wantDeps checks the dependencies in an answer.

@@ -156,7 +156,7 @@ func (m *model) Write(ctx context.Context, c store.Command) (store.Result, error
 	defer m.mu.Unlock()
 	seen, err := token.DecodeDeps(c.Deps)
 	if err == nil {
-		err = m.state.deps.Join(seen).CheckLimits(false)
+		err = m.state.deps.Join(seen).CheckLimits(true)
 	}
 	if err != nil {
 		return store.Result{}, err

@@ -180,3 +180,18 @@ func FuzzSiblingsAreDecodedAsByProtobuf(f *testing.F) {
 	}, &logpb.Siblings{Siblings: []*logpb.Sibling{{Actor: 1, Number: 2, Stamp: 3, Value: []byte("v")}}},
 		&logpb.Siblings{Siblings: []*logpb.Sibling{{Actor: 1, Number: 2, Stamp: 3, Value: []byte("v"), Field: "f", DeadlineMs: 4}, {Actor: 5}}})
 }
+
+// Rows of cluster versions 1 to 4 name all actors, including those of closures.
+func TestVectorWithAllActorsIsRead(t *testing.T) {
+	known := (*causal.Closures)(nil).With(3, causal.Closure{Ends: causal.Vector{1: 4, 2: 9}})
+	all := causal.Vector{1: 4, 2: 9, 5: 7}
+
+	got, err := HistoryOf(ProtoVector(all), known)
+
+	if err != nil || !got.Covers(all.History()) || !all.History().Covers(got) {
+		t.Fatalf("got %v and %v, want %v", got, err, all)
+	}
+	if again := ProtoHistory(got, known); again.Closed != 3 || len(again.Actors) != 1 {
+		t.Errorf("it is written again as %v", again)
+	}
+}

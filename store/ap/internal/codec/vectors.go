@@ -54,7 +54,7 @@ func ProtoHistory(h *causal.History, known *causal.Closures) *logpb.Vector {
 // ErrUnknownClosure means that a vector names a closure that the replica has not learned.
 var ErrUnknownClosure = errors.New("a vector names a closure that this replica has not learned")
 
-// HistoryOf is the inverse of ProtoHistory.
+// HistoryOf is the inverse of ProtoHistory. Rows of cluster versions 1 to 4 name all actors and no closure.
 func HistoryOf(pb *logpb.Vector, known *causal.Closures) (*causal.History, error) {
 	v, err := VectorOf(pb)
 	if err != nil {

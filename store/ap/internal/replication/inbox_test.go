@@ -46,7 +46,7 @@ func TestPartsOfASplitFrameShareACommit(t *testing.T) {
 				for range c.writes {
 					frame.Writes = append(frame.Writes, make([]byte, smallFrame))
 				}
-				sender := &source{e: new(Endpoint), stream: &sent, joinsFrames: true}
+				sender := &source{e: new(Endpoint), stream: &sent}
 				if err := sender.sendEntries(frame); err != nil {
 					t.Fatal(err)
 				}

@@ -172,7 +172,7 @@ const helloActors = 128
 
 // assumed returns the number of the newest closure that the receiver of a hello needs.
 func (e *Endpoint) assumed(v *state.View) uint64 {
-	if v == nil || !e.applier.CompactActors() {
+	if v == nil {
 		return 0
 	}
 	return v.Vector.Base().Before(helloActors).Number()
@@ -180,8 +180,8 @@ func (e *Endpoint) assumed(v *state.View) uint64 {
 
 func (e *Endpoint) sendHello(s Stream, actor causal.Actor, placement uint64, held *state.View, lives []causal.Actor) error {
 	hello := &logpb.Hello{
-		Version: wireVersion, Actor: uint64(actor), Epoch: placement, JoinsRows: true, JoinsFrames: true,
-		Unused: e.tracker.Actors.Unused(e.cfg.Node),
+		Version: wireVersion, Actor: uint64(actor), Epoch: placement, Unused: e.tracker.Actors.Unused(e.cfg.Node),
+		JoinsRows: true, JoinsFrames: true, // nodes of 0.9.0 need these fields
 	}
 	if held != nil {
 		hello.Vector, hello.Closed = e.compact(held.Vector, e.assumed(held)), held.Closures.Number()
@@ -224,16 +224,13 @@ func (e *Endpoint) noteActors(hello *logpb.Hello) {
 	}
 }
 
-// compact encodes a vector for a peer that has learned the closures up to a number. Earlier releases get all actors.
+// compact encodes a vector for a peer that has learned the closures up to a number.
 func (e *Endpoint) compact(v *causal.History, known uint64) *logpb.Vector {
-	if !e.applier.CompactActors() {
-		return codec.ProtoHistory(v, nil)
-	}
 	list, _ := v.Base().Find(min(known, v.Base().Number()))
 	return codec.ProtoHistory(v, list)
 }
 
-// frequent is compact for acknowledgements and probes. There, earlier releases accept the number that they have named.
+// frequent is compact for acknowledgements and probes.
 func (e *Endpoint) frequent(v *state.View, known uint64) *logpb.Vector {
 	if list, _ := v.Covered.Find(known); list != nil && v.Covered.Includes(list) {
 		return codec.ProtoHistory(v.Vector, list)

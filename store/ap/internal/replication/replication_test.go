@@ -218,48 +218,45 @@ func TestLateSnapshotOfAnEarlierLifeUndoesNothing(t *testing.T) {
 	})
 }
 
-func TestLargeRowIsSentInPartsToPeersThatJoinThem(t *testing.T) {
+func TestLargeRowIsSentInParts(t *testing.T) {
 	linktest.Bulk(t)
-	for _, joinsRows := range []bool{true, false} {
-		linktest.Bubble(t, func(t *testing.T) {
-			n1, n2 := start(t, "n1", "n1", "n2"), start(t, "n2", "n1", "n2")
-			for i := range 4 {
-				value := bytes.Repeat([]byte{byte(i)}, store.MaxValue)
-				c := store.Command{Op: store.Put, Key: "large", Value: value, Blind: true}
-				if _, err := n1.Write(t.Context(), &state.Write{Cmd: c}); err != nil {
-					t.Fatal(err)
-				}
-			}
-			last := put(t, n1, "small", "v")
-			var sent recorder
-			e := New(n1, Config{Sent: func(string, int, time.Duration) {}})
-			sender := &source{e: e, stream: &sent, joinsRows: joinsRows}
-			if err := sender.e.sendHello(&sent, last.Actor, 0, nil, nil); err != nil {
+	linktest.Bubble(t, func(t *testing.T) {
+		n1, n2 := start(t, "n1", "n1", "n2"), start(t, "n2", "n1", "n2")
+		for i := range 4 {
+			value := bytes.Repeat([]byte{byte(i)}, store.MaxValue)
+			c := store.Command{Op: store.Put, Key: "large", Value: value, Blind: true}
+			if _, err := n1.Write(t.Context(), &state.Write{Cmd: c}); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := sender.snapshot(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			whole := slices.ContainsFunc(sent.frames, func(f []byte) bool { return len(f) > 2*frameBytes })
-			if whole == joinsRows {
-				t.Errorf("the peer joins rows: %v; the row is sent whole: %v", joinsRows, whole)
-			}
+		}
+		last := put(t, n1, "small", "v")
+		var sent recorder
+		e := New(n1, Config{Sent: func(string, int, time.Duration) {}})
+		sender := &source{e: e, stream: &sent}
+		if err := sender.e.sendHello(&sent, last.Actor, 0, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := sender.snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if slices.ContainsFunc(sent.frames, func(f []byte) bool { return len(f) > 2*frameBytes }) {
+			t.Error("the row is sent whole")
+		}
 
-			err := New(n2, Config{
-				Dial:      func(ctx context.Context, _ string) (Stream, error) { return &player{ctx, sent.frames}, nil },
-				Connected: func(string) {},
-				Installed: func(string, int, int, time.Duration) {},
-			}).pullOnce(t.Context(), "n1")
-			if !errors.Is(err, ErrSilent) {
-				t.Fatal(err)
+		err := New(n2, Config{
+			Dial:      func(ctx context.Context, _ string) (Stream, error) { return &player{ctx, sent.frames}, nil },
+			Connected: func(string) {},
+			Installed: func(string, int, int, time.Duration) {},
+		}).pullOnce(t.Context(), "n1")
+		if !errors.Is(err, ErrSilent) {
+			t.Fatal(err)
+		}
+		for _, key := range []string{"large", "small"} {
+			if !reflect.DeepEqual(siblingsAt(t, n2, key), siblingsAt(t, n1, key)) {
+				t.Errorf("the replicas differ in the key %s", key)
 			}
-			for _, key := range []string{"large", "small"} {
-				if !reflect.DeepEqual(siblingsAt(t, n2, key), siblingsAt(t, n1, key)) {
-					t.Errorf("the replicas differ in the key %s", key)
-				}
-			}
-		})
-	}
+		}
+	})
 }
 
 func siblingsAt(t *testing.T, a *state.Applier, key string) []causal.Sibling {

@@ -47,10 +47,6 @@ func (s *source) snapshot(ctx context.Context) (uint64, error) {
 	first := &logpb.Snapshot{Vector: s.e.compact(v.Vector, s.e.knownTo(s.peer)), Deps: v.EncodedDeps()}
 	first.Vector.Stamp = uint64(v.Stamp)
 	began, out := time.Now(), &pieces{stream: s.stream, sum: newChecksum(), piece: first, sent: time.Now()}
-	add := out.add
-	if s.joinsRows {
-		add = out.addInParts
-	}
 	have := s.confirmed()
 	// The first piece has no rows. A peer that is merging the snapshot of another member then ends the
 	// stream before much has been read for it.
@@ -66,7 +62,7 @@ func (s *source) snapshot(ctx context.Context) (uint64, error) {
 		if err != nil {
 			return 0, err
 		}
-		if err := add(snapshotRow(string(key), row, siblings, have)); err != nil {
+		if err := out.addInParts(snapshotRow(string(key), row, siblings, have)); err != nil {
 			return 0, err
 		}
 	}

@@ -30,9 +30,7 @@ type source struct {
 	quiet  *time.Timer   // ends the stream when the peer is silent for too long
 	news   chan struct{} // has room for one; gets a value when the fields below have changed
 
-	pace        pace // only used by send
-	joinsRows   bool // the peer accepts a row of a snapshot in parts; set before the first news
-	joinsFrames bool // the peer commits several frames together; set with joinsRows
+	pace pace // only used by send
 
 	mu      sync.Mutex
 	have    *causal.History // writes that the peer has confirmed
@@ -87,7 +85,6 @@ func (s *source) receive(setLimit func(uint64)) error {
 	if err != nil {
 		return err
 	}
-	s.joinsRows, s.joinsFrames = hello.JoinsRows, hello.JoinsFrames
 	s.e.noteActors(hello)
 	s.tapReceived(durable, 0)
 	if !s.e.tracker.Acks.Confirm(s.peer, s.number, durable, hello.Epoch) {
@@ -190,7 +187,7 @@ func (s *source) send() error {
 	return context.Cause(ctx)
 }
 
-// sendEntries sends a frame, as several small ones if the peer joins them. The last one answers the probe.
+// sendEntries sends a frame as several small ones, which the peer joins. The last one answers the probe.
 func (s *source) sendEntries(frame *logpb.Entries) error {
 	emit := func(part *logpb.Entries) error {
 		s.tapSent(part)
@@ -198,7 +195,7 @@ func (s *source) sendEntries(frame *logpb.Entries) error {
 	}
 	writes, first, size := frame.Writes, 0, 0
 	for i, w := range writes {
-		if size += len(w); s.joinsFrames && size > smallFrame && i > first {
+		if size += len(w); size > smallFrame && i > first {
 			if err := emit(&logpb.Entries{Writes: writes[first:i], Continued: true}); err != nil {
 				return err
 			}

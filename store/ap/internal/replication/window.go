@@ -2,7 +2,6 @@ package replication
 
 import (
 	"context"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -102,15 +101,11 @@ func (w *window) resize(elapsed time.Duration) {
 	w.peak = max(w.peak, w.extra)
 }
 
-// announce returns the limit for the next acknowledgement. Without a budget it returns 0, which leaves flow control to
-// the transport.
+// announce returns the limit for the next acknowledgement.
 func (w *window) announce() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.announced = w.limit()
-	if w.budget == nil {
-		return 0
-	}
 	return uint64(w.announced)
 }
 
@@ -159,12 +154,8 @@ func (l *limitedStream) Send(frame []byte) error {
 	return l.Stream.Send(frame)
 }
 
-// setLimit applies the limit of an acknowledgement. A puller that sends 0, as those up to 0.8.0 do, relies on the
-// window of its transport.
+// setLimit applies the limit of an acknowledgement.
 func (l *limitedStream) setLimit(limit uint64) {
-	if limit == 0 {
-		limit = math.MaxUint64
-	}
 	l.limit.Store(limit)
 	wake.Notify(l.changed)
 }

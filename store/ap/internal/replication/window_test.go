@@ -210,11 +210,11 @@ func TestStreamReturnsItsPartOfTheBudget(t *testing.T) {
 	}
 }
 
-func TestPullerWithoutABudgetSetsNoLimit(t *testing.T) {
+func TestPullerWithoutABudgetHasTheBaseWindow(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
-		f, _ := startFlow(t, nil, 200*time.Millisecond, 100*mib, mib)
+		f, _ := startFlow(t, nil, 200*time.Millisecond, 100*mib, smallFrame)
 		time.Sleep(time.Second)
-		if rate := f.measure(); rate < 95*mib {
+		if rate := f.measure(); rate < 4*mib || rate > 6*mib {
 			t.Errorf("%d bytes a second", rate)
 		}
 	})

@@ -38,8 +38,6 @@ type Config struct {
 	Durability     store.Durability
 	LogBytes       uint64
 	LogBudget      *LogBudget
-	ManyGroupDeps  func() bool
-	CompactActors  func() bool
 	Gate           func() logpb.Gate
 	Engine, Memory *engine.Engine
 	Recent         *recent.Budget
@@ -87,7 +85,7 @@ func Open(cfg Config) (_ *Applier, err error) {
 	if cfg.Durability == store.Memory {
 		a.disk, a.space = a.space, cfg.Memory.Space(cfg.Group, 'a')
 	}
-	if a.state, err = load(a.space, cfg.LogBytes/cutsPerLog, graceOf(cfg), a.CompactActors); err != nil {
+	if a.state, err = load(a.space, cfg.LogBytes/cutsPerLog, graceOf(cfg)); err != nil {
 		return nil, err
 	}
 	a.state.cache.Budget = cfg.Recent
@@ -140,9 +138,6 @@ func (a *Applier) Run(ctx context.Context, parts ...func(context.Context)) error
 
 // Stopped returns a channel that is closed when the applier takes no more work.
 func (a *Applier) Stopped() <-chan struct{} { return a.stopped }
-
-// CompactActors returns the current result of Config.CompactActors.
-func (a *Applier) CompactActors() bool { return a.cfg.CompactActors != nil && a.cfg.CompactActors() }
 
 func (a *Applier) gate() logpb.Gate {
 	if a.cfg.Gate == nil {

@@ -14,7 +14,7 @@ const sweepKeys = 1024
 func (a *Applier) NeedsStable() (needs bool, err error) {
 	err = a.run(func() error {
 		s := a.state
-		needs = s.remains || s.compact() && s.foldable != s.closures
+		needs = s.remains || s.foldable != s.closures
 		return nil
 	})
 	return needs, err
@@ -25,10 +25,11 @@ func (a *Applier) NeedsStable() (needs bool, err error) {
 func (a *Applier) Stabilize(stable causal.Stable) (current bool, err error) {
 	s := a.state
 	err = a.run(func() error {
-		if s.remains = false; s.compact() && stable.AllowsFold(s.closures) {
+		s.remains = false
+		if stable.AllowsFold(s.closures) {
 			s.foldable = s.closures
 		}
-		current = s.foldable == s.closures || !s.compact()
+		current = s.foldable == s.closures
 		return nil
 	})
 	for from := []byte{rowGone}; from != nil && err == nil; {

@@ -90,7 +90,7 @@ func (j *journal) last() cut {
 }
 
 func (s *state) encodeCut(c cut) ([]byte, error) {
-	pb := s.encode(c.vector)
+	pb := codec.ProtoHistory(c.vector, s.closures)
 	pb.Position, pb.Bytes = c.position, c.bytes
 	return proto.Marshal(pb)
 }
@@ -233,7 +233,7 @@ func (s *state) clear(first, last, every uint64, row byte, under ...uint64) {
 
 // logMerge appends a merge entry to the log: a snapshot with this vector was merged here.
 func (s *state) logMerge(merged *causal.History) error {
-	raw, err := proto.Marshal(&logpb.Write{Merged: s.encode(merged)})
+	raw, err := proto.Marshal(&logpb.Write{Merged: codec.ProtoHistory(merged, s.closures)})
 	if err != nil {
 		return fmt.Errorf("encode a merge entry: %w", err)
 	}

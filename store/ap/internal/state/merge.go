@@ -195,7 +195,7 @@ func (m *Merger) Install(peer string) error {
 // stores the vector. Between them the rows do not form a consistent state, and no view of them may
 // be published.
 func (s *state) install(of Summary, sync bool) error {
-	pb := s.encode(of.Vector)
+	pb := codec.ProtoHistory(of.Vector, s.closures)
 	pb.Stamp = uint64(of.Stamp)
 	pb.Deps = of.Deps.Encode()
 	note, err := proto.Marshal(pb)

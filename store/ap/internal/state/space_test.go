@@ -23,7 +23,7 @@ func TestSpaceOfARowThatShrinksComesBack(t *testing.T) {
 		}
 		defer e.Close()
 		group := store.GroupID{Keyspace: 1}
-		s, err := load(e.Space(group, 'a'), 1<<20, 0, never)
+		s, err := load(e.Space(group, 'a'), 1<<20, 0)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -93,7 +93,6 @@ type state struct {
 	closures *causal.Closures // learned so far
 	foldable *causal.Closures // increments fold the sums of closed actors while this equals closures
 	remains  bool             // a counter may keep remains of a delete
-	compact  func() bool      // Config.CompactActors
 	closed   bool             // no writes of peers are applied: the replica is about to leave, or has left
 
 	batch    *engine.Batch
@@ -105,10 +104,10 @@ type state struct {
 }
 
 // load reads the state as of the last commit, and completes a merge that a crash interrupted.
-func load(space *engine.Space, cutEvery, grace uint64, compact func() bool) (*state, error) {
+func load(space *engine.Space, cutEvery, grace uint64) (*state, error) {
 	s := &state{
 		space: space, vector: causal.NewHistory(nil, nil), cutEvery: cutEvery, requests: newRequests(),
-		pending: map[string]cached{}, deadlines: deadlines{grace: grace}, compact: compact,
+		pending: map[string]cached{}, deadlines: deadlines{grace: grace},
 	}
 	self, found, err := space.Get([]byte{rowSelf})
 	if err != nil {
@@ -219,7 +218,7 @@ func (s *state) siblingsBefore(e *codec.Entry) ([]causal.Sibling, error) {
 func (s *state) storeWrite(e *codec.Entry, before, after []causal.Sibling) error {
 	var links []engine.Link
 	var value engine.ValueID
-	if len(e.Value) >= engine.LargeValue && isSole(after) && after[0].Dot == e.Dot && s.space.Engine().CanLink() {
+	if len(e.Value) >= engine.LargeValue && isSole(after) && after[0].Dot == e.Dot {
 		// A peer's entry may repeat a field, and then the last one counts.
 		if links = entryValues.Links(e.Raw, s.position+1); len(links) == 1 && links[0].Size == len(e.Value) {
 			value = links[0].Value
@@ -264,14 +263,6 @@ func (s *state) seal() error {
 	s.writeLog()
 	s.size.Save(s.batch)
 	return nil
-}
-
-// encode converts a vector for a row other than the replica's own. Earlier releases expect all actors there.
-func (s *state) encode(h *causal.History) *logpb.Vector {
-	if !s.compact() {
-		return codec.ProtoHistory(h, nil)
-	}
-	return codec.ProtoHistory(h, s.closures)
 }
 
 // rows yields the committed rows of one type, as they are when the loop begins. An error ends the sequence

@@ -24,7 +24,7 @@ func TestEndOfTheLogInMemoryIsThatOnDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := load(e.Space(store.GroupID{Keyspace: 1}, 'a'), 1<<20, 0, never)
+	s, err := load(e.Space(store.GroupID{Keyspace: 1}, 'a'), 1<<20, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +117,7 @@ func TestInstallThatWasInterruptedIsEndedBeforeAnythingIsServed(t *testing.T) {
 		if err := s.batch.Commit(true); err != nil {
 			t.Fatal(err)
 		}
-		again, err := load(space, 1<<20, 0, never)
+		again, err := load(space, 1<<20, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -147,7 +147,7 @@ func TestInstallThatWasInterruptedIsEndedBeforeAnythingIsServed(t *testing.T) {
 // staged is a state with keys of actor 5, of which a peer has superseded all by keys of
 // actor 8, whose rows are staged.
 func staged(t *testing.T, space *engine.Space, keys int, theirs causal.Vector) *state {
-	s, err := load(space, 1<<20, 0, never)
+	s, err := load(space, 1<<20, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,4 +169,39 @@ func staged(t *testing.T, space *engine.Space, keys int, theirs causal.Vector) *
 	return s
 }
 
-func never() bool { return false }
+// Data directories of cluster version 1 have a large value in the row of its key.
+func TestLargeValueWithoutALinkIsReadAndReplaced(t *testing.T) {
+	e, err := engine.Open(engine.Config{Memory: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	s, err := load(e.Space(store.GroupID{Keyspace: 7}, 'a'), 1<<20, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := func(value []byte) {
+		t.Helper()
+		if err := s.commit(true); err != nil {
+			t.Fatal(err)
+		}
+		s.begin()
+		if got, err := s.siblings("k"); err != nil || len(got) != 1 || !bytes.Equal(got[0].Value, value) {
+			t.Fatalf("got %d siblings and %v, want the value of %c", len(got), err, value[0])
+		}
+	}
+	old := causal.Sibling{Dot: causal.Dot{Actor: 8, N: 1}, Stamp: 1, Value: bytes.Repeat([]byte("a"), engine.LargeValue)}
+	s.begin()
+	s.batch.Set([]byte{rowKey, 'k'}, codec.AppendSiblings(nil, []causal.Sibling{old}))
+	want(old.Value)
+
+	next := &codec.Entry{Key: "k", Write: causal.Write{
+		Dot: causal.Dot{Actor: 5, N: 1}, Stamp: 2, Supersedes: []causal.Dot{old.Dot}, Value: bytes.Repeat([]byte("b"), engine.LargeValue),
+	}}
+	next.Encode()
+	if err := s.apply(next); err != nil {
+		t.Fatal(err)
+	}
+	want(next.Value)
+	s.drop()
+}

@@ -382,7 +382,7 @@ func (a *Applier) newDependencies(w *Write) (token.Deps, error) {
 	if news.Entries = news.Entries.Beyond(a.state.deps.Entries); news.Entries.Empty() {
 		return news, nil
 	}
-	return news, a.state.deps.Join(news).CheckLimits(a.cfg.ManyGroupDeps != nil && a.cfg.ManyGroupDeps())
+	return news, a.state.deps.Join(news).CheckLimits(true)
 }
 
 // Replace removes the dependencies in old and adds the mark that stands for them, at this replica only.

@@ -120,6 +120,7 @@ func (t *tx) renew(l *logpb.Lease) {
 }
 
 // allowExtension lets this leader and the next one renew a lease in memory, if c asks for that.
+// Log entries of cluster versions 1 to 5 do not.
 func (t *tx) allowExtension(l *logpb.Lease, c *logpb.Command) {
 	if c.Extendable && l.TtlMs <= maxExtendableMS {
 		l.Restarts, t.s.meta.LeaseTerm = 2, t.s.meta.AppliedTerm

@@ -14,7 +14,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
@@ -28,12 +27,11 @@ import (
 
 // Config opens the state of one replica.
 type Config struct {
-	Node    string
-	Group   store.GroupID
-	Engine  *engine.Engine
-	Version *clusterversion.Local
-	Recent  *recent.Budget // limits the index of keys; optional
-	Tap     tap.Port       // is told when entries were applied; optional
+	Node   string
+	Group  store.GroupID
+	Engine *engine.Engine
+	Recent *recent.Budget // limits the index of keys; optional
+	Tap    tap.Port       // is told when entries were applied; optional
 
 	FirstRevision uint64 // of a state to which nothing was applied
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
@@ -38,6 +39,42 @@ func TestRenewalRestartsTheTTLOfALease(t *testing.T) {
 		<-time.After(time.Millisecond)
 		wantRemaining(0, 1)
 	})
+}
+
+// Entries of cluster versions 1 to 5 lack these fields, and other replicas have applied them without.
+func TestEntriesWithoutNewerFieldsKeepTheirMeaning(t *testing.T) {
+	var many token.Deps
+	for keyspace := range uint64(token.MaxGroups) {
+		one, err := token.DepsOf(store.GroupID{Keyspace: 100 + keyspace}, token.EncodeEntry([]token.Component{{N: 1}}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		many = many.Join(one)
+	}
+	for _, set := range []bool{false, true} {
+		m := started(t)
+		batch := &logpb.Batch{Version: formatVersion, Commands: []*logpb.Command{
+			{Op: logpb.Command_OP_PUT, Key: "lock", TtlMs: 60_000, Grant: set, Extendable: set},
+			{Op: logpb.Command_OP_DELETE, Key: "lock"},
+			{Op: logpb.Command_OP_GRANT, TtlMs: 60_000, Extendable: set},
+			{Op: logpb.Command_OP_PUT, Key: "dependent", Deps: many.Encode(), ManyGroups: set},
+		}}
+		if _, err := m.Apply([]raftgroup.Entry{{Index: 1, Term: 2, Proposed: true, Data: encode(batch)}}); err != nil {
+			t.Fatal(err)
+		}
+
+		if outlivesKey := len(m.state.leases) == 2; outlivesKey != set {
+			t.Errorf("grant %t: there are %d leases", set, len(m.state.leases))
+		}
+		for id := range m.state.leases {
+			if extended := m.Expiry().Extend(id, 2) > 0; extended != set {
+				t.Errorf("extendable %t: lease %d was extended in memory: %t", set, id, extended)
+			}
+		}
+		if accepted := !m.state.deps.Empty(); accepted != set {
+			t.Errorf("many_groups %t: dependencies on %d groups were accepted: %t", set, token.MaxGroups, accepted)
+		}
+	}
 }
 
 func TestReplacedTTLsLeaveNoTimers(t *testing.T) {

@@ -2,7 +2,6 @@ package kvstate
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/backup"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/keycopy"
@@ -46,9 +44,6 @@ func (m *Machine) Snapshot() (raftgroup.Snapshot, error) {
 		return nil, err
 	}
 	meta, err := v.Meta()
-	if err == nil && meta.Restoring != 0 && !m.cfg.Version.Allows(clusterversion.SnapshotMarkers) {
-		err = errRestoring
-	}
 	if err != nil {
 		v.Close()
 		return nil, err
@@ -291,10 +286,6 @@ const pieceBytes = 512 << 10
 // kept reports whether a saved snapshot has the rows of a kind. All other kinds begin empty in the
 // new epoch.
 func kept(kind byte) bool { return kind == keyRecord || kind == keyLease || kind == keyAttached }
-
-// errRestoring is the error for a snapshot during a restore, as long as earlier releases must be able
-// to read it. They know no staged rows. Raft tries again later.
-var errRestoring = errors.New("cp: the state is being restored")
 
 // Save writes the keys and leases of a view as a saved snapshot of the named cluster and keyspace.
 func (m *Machine) Save(out io.Writer, v *View, cluster, keyspace string, now time.Time) error {

@@ -209,6 +209,7 @@ func (t *tx) joinDeps(c *logpb.Command) (token.Deps, *logpb.Answer) {
 		return t.s.deps, &logpb.Answer{}
 	}
 	joined := t.s.deps.Join(d.Without(t.s.group))
+	// Log entries of cluster versions 1 to 4 lack ManyGroups.
 	if err := joined.CheckLimits(c.ManyGroups); err != nil {
 		e := store.AsError(err)
 		return t.s.deps, &logpb.Answer{Code: string(e.Code), Reason: string(e.Reason), Msg: e.Msg, Revision: t.s.meta.Revision}

@@ -75,7 +75,7 @@ func (t *tx) release(was recordMeta) {
 }
 
 // findValues notes which values of an entry's commands the log has stored. It has stored all large ones
-// or, at cluster version 1 and with bbolt, none.
+// or none. Logs in bbolt, and entries that were stored at cluster version 1, have none.
 func (t *tx) findValues(entry raftgroup.Entry, batch *logpb.Batch) error {
 	writes := largeWrites(batch)
 	if len(writes) == 0 {

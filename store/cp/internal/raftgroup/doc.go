@@ -63,13 +63,11 @@
 // Speed. A snapshot of the member's own state is a marker without content (marker.Persist), because the state
 // is on disk already. A received copy becomes one when the state includes it (Group.replaceCopies).
 // Invariant: the state is synced before its marker is written. Tests: TestNoMemberKeepsACopyOfItsState,
-// TestMemberRecoversFromACrashAtEveryStepOfItsSnapshots. At cluster version 1, a member writes
-// copies (legacy.go).
+// TestMemberRecoversFromACrashAtEveryStepOfItsSnapshots.
 //
 // Speed. Opening a marker returns a view of the current state, with a later index than Raft has listed
 // (snapshotStore.Open). The transport fills in its size. Invariant: no snapshot has an index below its
-// content, and its members are those at its index. Tests: TestStreamHasTheLatestStateAndItsMembers,
-// TestNoSnapshotIsTakenWhileTheLogIsReplayed.
+// content, and its members are those at its index. Test: TestStreamHasTheLatestStateAndItsMembers.
 //
 // Liveness. Snapshots are also taken, and the log is cut, by its size (Group.compact), because Raft counts only
 // entries. Invariant: only entries that a snapshot contains are cut. Tests: TestLogOfLargeValuesIsCut,
@@ -94,9 +92,8 @@
 //
 // Speed. The transport answers heartbeats and empty appends itself (raftnet's follower). Invariant: it
 // reports success only for a follower that has recently confirmed this term, or has acknowledged this
-// position. So no entry is committed by an invented answer. All else is sent, for example to nodes of
-// an earlier release. Tests: TestIdleGroupKeepsItsLeaderAndNoConnections,
-// TestOnlyAnAppendWithoutNewsIsAnsweredLocally.
+// position. So no entry is committed by an invented answer. All else is sent. Tests:
+// TestIdleGroupKeepsItsLeaderAndNoConnections, TestOnlyAnAppendWithoutNewsIsAnsweredLocally.
 //
 // Speed. An empty append is answered only when there is a new entry, so that Raft does not repeat it. A transfer
 // of leadership may wait for one, and admits no entries. Invariant: during a transfer it is answered at once
@@ -141,8 +138,8 @@
 // # Sending
 //
 // Speed. The library's NetworkTransport is not used, because it allocates 256 KiB at each end of a connection.
-// Invariant: the protocol is the same up to cluster version 5. Tests: TestEarlierReleasesUnderstandRequests,
-// TestRequestsOfEarlierReleasesAreUnderstood.
+// Invariant: the protocol is the same, except for progress reports. Tests: TestLibraryUnderstandsRequests,
+// TestRequestsKeepTheirFields.
 //
 // Liveness. A request has no time limit while its receiver reports progress (raftnet's requestReader). With Raft's limit
 // a large entry would be sent again forever. Invariant: a report acknowledges nothing. Test:

@@ -11,7 +11,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
@@ -70,7 +69,6 @@ type fsm struct {
 	dog     *watchdog // writes of the state are not synced, but block if the disk does not answer
 	log     *storage
 	engine  *engine.Engine
-	version *clusterversion.Local
 
 	broken   error          // the first error
 	applying wake.Broadcast // entries are being applied
@@ -157,13 +155,10 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	return f.broken
 }
 
-// Snapshot returns a marker for the state, or a copy if earlier releases must be able to read it.
+// Snapshot returns a marker for the state.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	switch {
-	case f.broken != nil:
+	if f.broken != nil {
 		return nil, f.broken
-	case !f.version.Allows(clusterversion.SnapshotMarkers):
-		return f.captureCopy()
 	}
 	applied, _ := f.machine.Applied()
 	return marker{applied, f.engine}, nil

@@ -12,13 +12,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
-	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
@@ -31,7 +29,6 @@ type Config struct {
 	Group       store.GroupID
 	Bootstrap   []string // the first members; ignored once there is a log
 	Engine      *engine.Engine
-	Version     *clusterversion.Local
 	OpenLog     raftlog.Factory
 	Mux         *Mux
 	Peers       Peers
@@ -140,9 +137,8 @@ type Group struct {
 	refused      chan struct{} // has room for one; filled when a transfer has caused a proposal to be refused
 	refusedSince atomic.Int64  // the time on the watchdog's clock when this first happened; 0 if the last proposal was not refused
 
-	transferEnded wake.Broadcast
-	redirectTo    atomic.Pointer[string] // the successor during a transfer, if it holds writes
-	takeover      atomic.Pointer[takeover]
+	redirectTo atomic.Pointer[string] // the successor during a transfer
+	takeover   atomic.Pointer[takeover]
 }
 
 // Open opens the member's log and snapshots and verifies them. It restores the state machine from a
@@ -153,7 +149,7 @@ func Open(cfg Config) (g *Group, err error) {
 	g = &Group{cfg: cfg, inst: inst, refused: make(chan struct{}, 1)}
 	g.dog = &watchdog{fail: inst.fail, progress: cfg.Engine.Progress}
 	g.log = &storage{inst: inst, dog: g.dog, machine: cfg.Machine, cut: cfg.Cut, tap: cfg.Tap, retention: newRetention(cfg)}
-	g.fsm = &fsm{machine: cfg.Machine, inst: inst, dog: g.dog, log: g.log, engine: cfg.Engine, version: cfg.Version}
+	g.fsm = &fsm{machine: cfg.Machine, inst: inst, dog: g.dog, log: g.log, engine: cfg.Engine}
 	g.timers = &timers{timing: cfg.Timing, inst: inst, log: g.log, mux: cfg.Mux, logger: cfg.Events.Logger}
 	g.calls = &caller{peers: cfg.Peers, lineage: cfg.Lineage}
 	g.rounds = &rounds{inst: inst, machine: cfg.Machine, calls: g.calls, timers: g.timers, tap: cfg.Tap, requests: make(chan *indexRequest)}
@@ -276,8 +272,8 @@ func (g *Group) start(life context.Context) (*raft.Raft, error) {
 		Node: g.cfg.Node, Group: g.cfg.Group, Beat: g.timers.beatEvery(), Lease: g.cfg.Timing.Lease,
 		Lineage: g.cfg.Lineage, Member: g.timers, Log: g.log,
 		Tap: g.cfg.Tap, Rounds: g.Rounds(), Requests: in.requests, SnapshotLoop: g.cfg.Events.SnapshotLoop,
-		Version: g.cfg.Version, Progress: &g.inst.progress,
-		Process: withPace(life, g.cfg.Pace, g.timers.holdPreVotes(life, in.process)),
+		Progress: &g.inst.progress,
+		Process:  withPace(life, g.cfg.Pace, g.timers.holdPreVotes(life, in.process)),
 	})
 	if err != nil {
 		return nil, err

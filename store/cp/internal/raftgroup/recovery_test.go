@@ -445,7 +445,7 @@ func (g *Group) snapshotAt(index, term, confIndex uint64) error {
 	if err != nil {
 		return err
 	}
-	return (&capture{Snapshot: listState{}, engine: g.cfg.Engine}).Persist(out)
+	return errors.Join(listState{}.Write(out, index, term), g.cfg.Engine.Sync(), out.Close())
 }
 
 func TestConfigurationsFollowTheLog(t *testing.T) {

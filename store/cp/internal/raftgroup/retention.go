@@ -11,7 +11,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
@@ -68,26 +67,18 @@ func (r *retention) spare(hi uint64) uint64 {
 func (g *Group) compact(ctx context.Context) {
 	r := g.log.retention
 	for {
-		var err error
-		upgraded := g.cfg.Version.Raised()
-		due, pause := r.due, reviewEvery
-		if !g.cfg.Version.Allows(clusterversion.SnapshotMarkers) {
-			pause = g.cfg.Compaction.Interval
-			err = g.cutLegacyLog(ctx)
-		} else {
-			err = errors.Join(g.replaceCopies(), g.cutLog(ctx))
-		}
+		err := errors.Join(g.replaceCopies(), g.cutLog(ctx))
+		due := r.due
 		var again <-chan time.Time // an idle group with a small log never wakes up
 		if err != nil && !g.inst.ending() {
 			g.cfg.Events.Logger.Warn("the log cannot be cut yet", "group", g.cfg.Group.String(), "error", err)
-			due, again = nil, time.After(pause)
+			due, again = nil, time.After(reviewEvery)
 		} else if r.sizes.total() > r.least+r.least/cutSteps {
-			again = time.After(pause)
+			again = time.After(reviewEvery)
 		}
 		select {
 		case <-due:
 		case <-again:
-		case <-upgraded:
 		case <-ctx.Done():
 			return
 		}
@@ -102,24 +93,17 @@ func (g *Group) cutLog(ctx context.Context) error {
 	if mutant.CutBeforeDurable {
 		step = 0
 	}
-	if err := g.snapshotEvery(ctx, step); err != nil {
-		return err
+	r.step.Store(step)
+	if applied, _ := g.cfg.Machine.Applied(); g.log.snapshotDue(applied) {
+		if err := g.Snapshot(ctx); err != nil {
+			return err
+		}
 	}
 	hi := min(r.sizes.cutToKeep(keep), g.log.snaps.Newest())
 	if r.sizes.between(0, hi) < step/2 {
 		return nil // each cut costs a sync
 	}
 	return g.log.cutHead(hi)
-}
-
-// snapshotEvery takes a snapshot if entries of more than step bytes were applied since the last one.
-// It has compact woken when that is the case again.
-func (g *Group) snapshotEvery(ctx context.Context, step uint64) error {
-	g.log.retention.step.Store(step)
-	if applied, _ := g.cfg.Machine.Applied(); g.log.snapshotDue(applied) {
-		return g.Snapshot(ctx)
-	}
-	return nil
 }
 
 func (s *storage) snapshotDue(applied uint64) bool {

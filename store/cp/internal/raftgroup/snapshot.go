@@ -57,8 +57,8 @@ func (m marker) Persist(out raft.SnapshotSink) error {
 func (marker) Release() {}
 
 // replaceCopies replaces the copies of the state by markers, once the state includes all of them.
-// Copies come from a leader, from Force and from earlier releases. One rename replaces each, so after
-// a crash the next call continues.
+// Copies come from a leader, from Force and from data directories of cluster version 1. One rename replaces
+// each, so after a crash the next call continues.
 func (g *Group) replaceCopies() error {
 	applied, _ := g.cfg.Machine.Applied()
 	if applied < g.log.snaps.Newest() || mutant.InstallLateSnapshot {

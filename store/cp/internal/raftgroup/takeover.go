@@ -22,16 +22,16 @@ type takeover struct {
 	until time.Time // it has failed by then
 }
 
-// announceTransfer prepares a transfer to a voter. It reports whether the voter holds writes until it leads.
-func (g *Group) announceTransfer(ctx context.Context, to string, leaving bool) (holds bool, err error) {
+// announceTransfer prepares a transfer to a voter.
+func (g *Group) announceTransfer(ctx context.Context, to string, leaving bool) error {
 	ctx, cancel := context.WithTimeout(ctx, raftnet.RequestTimeout+g.timers.heartbeatTimeout())
 	defer cancel()
 	g.timers.net.Reach(ctx, []string{to}, 0, false)
-	resp, err := g.calls.call(ctx, to, &logpb.CPRequest{Kind: &logpb.CPRequest_Applied{Applied: &logpb.AppliedRequest{TakeOver: true, Leaving: leaving}}})
+	_, err := g.calls.call(ctx, to, &logpb.CPRequest{Kind: &logpb.CPRequest_Applied{Applied: &logpb.AppliedRequest{TakeOver: true, Leaving: leaving}}})
 	if err != nil {
-		return false, &store.Error{Code: store.Unavailable, Msg: to + " cannot take over", Cause: err}
+		return &store.Error{Code: store.Unavailable, Msg: to + " cannot take over", Cause: err}
 	}
-	return resp.GetApplied().GetTakesOver(), nil
+	return nil
 }
 
 // prepareTakeover responds to announceTransfer. It returns Unavailable if this member reaches no majority, because
@@ -48,6 +48,7 @@ func (g *Group) prepareTakeover(ctx context.Context, ra *raft.Raft, leaving stri
 	}
 	g.cfg.Mux.stalled.Store(false)
 	g.takeover.Store(&takeover{term: ra.CurrentTerm(), until: time.Now().Add(g.timers.electionTimeout())})
+	// Nodes of 0.9.0 need TakesOver.
 	return &logpb.CPResponse{Kind: &logpb.CPResponse_Applied{Applied: &logpb.AppliedResponse{TakesOver: true}}}, nil
 }
 

@@ -19,7 +19,7 @@ import (
 // Raft's time-outs are long while shared heartbeats arrive: leaders and followers then know of
 // each other from the connection between their nodes. When a follower's leader falls silent,
 // its time-outs become short, and Raft starts an election at once. A replica that receives no
-// shared heartbeats, because its leader's node runs an earlier release, always has short ones.
+// shared heartbeats always has short ones.
 
 // stuckAfter is the number of heartbeat time-outs after which a follower that still processes
 // the same message no longer counts as following.

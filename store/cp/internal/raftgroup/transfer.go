@@ -74,8 +74,6 @@ func (g *Group) transfer(ctx context.Context, ra *raft.Raft, successors []string
 // successor is a voter that is ready to take over.
 type successor struct {
 	name string
-	// holdsWrites is true if it makes writes wait until it leads.
-	holdsWrites bool
 	// behind is how long it took to get the entries that were in the log.
 	behind time.Duration
 }
@@ -87,8 +85,7 @@ func (g *Group) prepareTransfer(ctx context.Context, ra *raft.Raft, to string, l
 		return next, err
 	}
 	next = successor{name: to, behind: time.Since(began)}
-	next.holdsWrites, err = g.announceTransfer(ctx, to, leaving)
-	return next, err
+	return next, g.announceTransfer(ctx, to, leaving)
 }
 
 // awaitLogAt waits until a member has the entries that are in the log now. It returns Unavailable after limit.
@@ -122,13 +119,12 @@ func (g *Group) Lags(member string) bool {
 // leader rejects all entries (hashicorp/raft#696).
 func (g *Group) completeTransfer(ctx context.Context, ra *raft.Raft, next successor) error {
 	to := next.name
-	if next.holdsWrites && g.redirectTo.CompareAndSwap(nil, &to) {
+	if g.redirectTo.CompareAndSwap(nil, &to) {
 		defer g.redirectTo.Store(nil)
 	}
 	defer g.timers.useFastTimers(ra)() // a failed transfer lasts for Raft's election time-out
 	g.log.transfers.Add(1)             // Propose now rejects entries
 	g.log.grown.All()
-	defer g.transferEnded.All()
 	defer g.log.transfers.Add(-1)
 	if err := g.awaitLogAt(ctx, ra, to, g.timers.heartbeatTimeout()+next.behind); err != nil {
 		return err
@@ -178,22 +174,13 @@ func (g *Group) awaitDeposed(ctx context.Context, ra *raft.Raft, err error) bool
 }
 
 // Redirect adds the next leader to a NotLeader error that names none, so that the caller need not search for it.
-// During a transfer to a node of an earlier release it waits for the outcome, at most for an election time-out.
 // Other errors are returned unchanged.
-func (g *Group) Redirect(ctx context.Context, err error) error {
-	ended := g.transferEnded.Next()
+func (g *Group) Redirect(err error) error {
 	if refused := store.AsError(err); refused.Code != store.NotLeader || refused.Leader != "" {
 		return err
 	}
 	if to := g.redirectTo.Load(); to != nil {
 		return &store.Error{Code: store.NotLeader, Leader: *to}
-	}
-	if g.log.transfers.Load() > 0 {
-		select {
-		case <-ended:
-		case <-time.After(g.timers.electionTimeout()):
-		case <-ctx.Done():
-		}
 	}
 	if leader := leaderOf(g.inst.raft.Load()); leader != "" && leader != g.cfg.Node {
 		return &store.Error{Code: store.NotLeader, Leader: leader}

@@ -149,7 +149,7 @@ func (l *engineLog) batchOf(logs []*raft.Log) *engine.Batch {
 		row := encodeLogIn(*buffer, log)
 		*buffer = row
 		var links []engine.Link
-		if log.Type == raft.LogCommand && l.log.Engine().CanLink() {
+		if log.Type == raft.LogCommand {
 			links = l.values.Links(log.Data, log.Index)
 		}
 		for i := range links {

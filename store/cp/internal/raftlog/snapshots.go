@@ -133,9 +133,6 @@ type Sink struct {
 	done  bool
 }
 
-// Meta describes the snapshot.
-func (k *Sink) Meta() *raft.SnapshotMeta { return &k.meta }
-
 // ID returns the name under which the snapshot can be opened.
 func (k *Sink) ID() string { return k.meta.ID }
 
@@ -185,15 +182,6 @@ func (k *Sink) begin(magic string) error {
 func (k *Sink) write(b []byte) error {
 	_, _ = k.sum.Write(b) // never fails
 	if _, err := k.file.Write(b); err != nil {
-		return fmt.Errorf("cp: snapshot: %w", err)
-	}
-	return nil
-}
-
-// Sync makes the data written so far durable. It need not do so for the file's metadata, such as
-// its length: Close does.
-func (k *Sink) Sync() error {
-	if err := k.file.SyncData(); err != nil {
 		return fmt.Errorf("cp: snapshot: %w", err)
 	}
 	return nil

@@ -66,26 +66,22 @@ type appendSender struct {
 }
 
 // open returns the connection, and dials it in the background if there is none. It returns nil if groups must use
-// their own connections. Requests wait for the dial only if the cluster version proves that the node will accept it.
+// their own connections.
 func (s *appendSender) open() *sharedConn {
 	if s == nil {
 		return nil
 	}
-	upgraded := s.mux.reportsProgress()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conn == nil && !time.Now().Before(s.pausedUntil) {
 		s.conn = s.mux.newSharedConn(s.ctx, s.to, maxUnansweredBytes)
-		go s.run(s.conn, upgraded)
-	}
-	if s.conn == nil || (!upgraded && !s.conn.connected.Load()) {
-		return nil
+		go s.run(s.conn)
 	}
 	return s.conn
 }
 
 // run dials c, and uses it until it fails or is no longer needed.
-func (s *appendSender) run(c *sharedConn, upgraded bool) {
+func (s *appendSender) run(c *sharedConn) {
 	if conn, err := s.mux.dialShared(c.ctx, s.to, appendGroup); err != nil {
 		c.fail(err)
 	} else {
@@ -95,7 +91,7 @@ func (s *appendSender) run(c *sharedConn, upgraded bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.conn = nil
-	if !upgraded || errors.Is(context.Cause(c.ctx), errNoAnswer) {
+	if errors.Is(context.Cause(c.ctx), errNoAnswer) {
 		s.pausedUntil = time.Now().Add(shareAgain)
 	}
 }
@@ -191,7 +187,7 @@ func (c *sharedConn) restartSilence() {
 		return
 	}
 	c.waitingSince, c.progress = time.Now(), stall.Progress{}
-	c.limit = c.mux.silenceLimit(c.to, int64(c.bytes))
+	c.limit = c.mux.silenceLimit(c.to)
 	c.silence.Reset(c.limit)
 }
 
@@ -345,11 +341,9 @@ func (m *Mux) receiveAppends(ctx context.Context, conn net.Conn) {
 	})
 	source := m.newRequestReader(conn, func(report) {
 		m.noteSharedProgress()
-		if m.reportsProgress() {
-			select {
-			case answers <- new(logpb.AppendAnswer):
-			default: // the queued answers show progress
-			}
+		select {
+		case answers <- new(logpb.AppendAnswer):
+		default: // the queued answers show progress
 		}
 	})
 	queues := appendQueues{waiting: make(map[appendTarget][]receivedAppend)}
@@ -414,7 +408,7 @@ func receiveAppend(source *requestReader, in *bufio.Reader) (*logpb.Append, erro
 }
 
 // processElection passes a request of an election to its member, and returns the response. A missing member is an
-// error, because a refusal would mean that this node does not know such requests.
+// error, because nodes of 0.9.0 would repeat a refused request over the group's own connection.
 func (m *Mux) processElection(a *logpb.Append) raft.RPCResponse {
 	args := fromElection(a)
 	if args == nil {

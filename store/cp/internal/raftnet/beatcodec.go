@@ -9,14 +9,15 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// encodeBeat encodes the claims that follow those before. If changes is set, it may leave out unchanged ones, so
-// that one busy group among many does not fill a narrow link with heartbeats.
-func encodeBeat(claims, before []claim, changes bool) []byte {
+// encodeBeat encodes the claims that follow those before. It may leave out unchanged ones, so that
+// one busy group among many does not fill a narrow link with heartbeats.
+func encodeBeat(claims, before []claim) []byte {
 	if slices.Equal(claims, before) {
 		return binary.BigEndian.AppendUint32(nil, sameAgain)
 	}
 	b, head := make([]byte, 4, 4+claimLen*len(claims)), uint32(0)
-	if changes = changes && len(claims) == len(before); changes {
+	changes := len(claims) == len(before)
+	if changes {
 		head = onlyChanges
 	}
 	for i, c := range claims {

@@ -3,7 +3,6 @@ package raftnet
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -23,8 +22,7 @@ import (
 // Shared heartbeats replace those that Raft sends for every group. A node sends one heartbeat to
 // each other node, which names all groups that it leads there, with their terms. The receiver
 // answers which of these groups follow it, and passes the heartbeat on to each of them. Raft's own
-// heartbeats are still sent to a group that does not follow, and to a node whose release has no
-// shared heartbeats (follower.go).
+// heartbeats are still sent to a group that does not follow (follower.go).
 //
 // Shared heartbeats use a connection of kind link.Raft whose header names beatGroup. The acceptor
 // answers with the byte sharedHello. Then the dialer sends beats and gets an answer to each:
@@ -33,7 +31,7 @@ import (
 //	        term, index and term of the last entry that the receiver has acknowledged, and
 //	        the commit index, but at most the index of that entry),
 //	        or uint32 sameAgain: the same claims as in the beat before,
-//	        or, from cluster version 6, uint32 onlyChanges+count, count × (uint32 position, claim):
+//	        or uint32 onlyChanges+count, count × (uint32 position, claim):
 //	        the claims that differ from the beat before
 //	answer  one bit for each claim, rounded up to bytes, at least one byte; 1: it follows
 var beatGroup = store.GroupID{Keyspace: math.MaxUint64, Shard: math.MaxUint32}
@@ -84,11 +82,8 @@ type sentBeat struct {
 // run sends heartbeats until ctx ends. If a connection ends, it opens another one.
 func (s *beatSender) run(ctx context.Context) {
 	for {
-		wait := beatRedial
-		if errors.Is(s.connect(ctx), errNoSharing) {
-			wait = shareAgain
-		}
-		if sleep.For(ctx, wait) != nil {
+		_ = s.connect(ctx) // Raft's own heartbeats are sent meanwhile
+		if sleep.For(ctx, beatRedial) != nil {
 			return
 		}
 	}
@@ -146,7 +141,7 @@ func (s *beatSender) send(ctx context.Context, conn net.Conn) error {
 			}
 			if sent {
 				_ = conn.SetWriteDeadline(now.Add(RequestTimeout))
-				if _, err := conn.Write(encodeBeat(claims, before, s.mux.reportsProgress())); err != nil {
+				if _, err := conn.Write(encodeBeat(claims, before)); err != nil {
 					return err
 				}
 				before, last = claims, now

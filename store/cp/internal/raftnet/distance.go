@@ -15,8 +15,7 @@ import (
 // would cost a write several round trips. The connection ends with that of the shared heartbeats, so it does not
 // outlive the other process.
 //
-// The protocol is that of appendGroup. The header differs because earlier releases process the appends of a
-// connection in any order. They refuse this header, and so get no pipeline.
+// The protocol is that of appendGroup.
 var (
 	pipelineGroup = store.GroupID{Keyspace: math.MaxUint64, Shard: math.MaxUint32 - 3}
 	// bulkGroup names the connection of a single pipeline. It has no sharedHello, which saves a round trip.

@@ -10,8 +10,8 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// noShard is the shard in a message that carries a request of an election. Releases up to 0.7.0 take the message for
-// an append, and refuse it because they have no such group.
+// noShard is the shard in a message that carries a request of an election. Nodes of 0.9.0 need the real one in
+// logpb.Election.
 const noShard = math.MaxUint32
 
 var errUnknownElection = errors.New("cp: a request of an unknown kind")

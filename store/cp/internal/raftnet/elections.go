@@ -75,7 +75,7 @@ func (t *Transport) receivePreVote(rpc raft.RPC, args *raft.RequestPreVoteReques
 // TimeoutNow tells a follower that has the whole log to campaign. Raft accepts no entries meanwhile, so progress
 // reports do not extend the wait.
 func (t *Transport) TimeoutNow(_ raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.sendElection(target, request{kind: timeoutNow, args: args, resp: resp, limit: t.mux.silenceLimit(string(target), 0)})
+	return t.sendElection(target, request{kind: timeoutNow, args: args, resp: resp, limit: t.mux.silenceLimit(string(target))})
 }
 
 // sendElection sends a request for a pre-vote, a request for a vote, or TimeoutNow. It uses a connection of the group
@@ -89,7 +89,7 @@ func (t *Transport) sendElection(to raft.ServerAddress, r request) error {
 	}
 	message := toElection(t.cfg.Group, t.cfg.Lineage.Own(), r.args.(raft.WithRPCHeader))
 	err := t.mux.exchangeShared(ctx, t.mux.peer(string(to)).electionConn(), message, 0, r.resp)
-	if errors.Is(err, errNotShared) || errors.Is(err, errNoMember) { // see noShard
+	if errors.Is(err, errNotShared) {
 		return t.call(to, r)
 	}
 	return err

@@ -1,7 +1,6 @@
 package raftnet
 
 import (
-	"errors"
 	"reflect"
 	"sync"
 	"testing"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/sys/stall"
-	"github.com/dialkv/dialkv/store"
 )
 
 func TestOneOfTwoCandidatesWaits(t *testing.T) {
@@ -141,22 +139,6 @@ func TestVoteOvertakesAppendsOnANarrowLink(t *testing.T) {
 
 		if took := time.Since(began); took > reportPeriod {
 			t.Errorf("the vote took %v", took)
-		}
-	})
-}
-
-// An earlier release ignores the field that marks a request of an election.
-func TestEarlierReleaseRefusesASharedVote(t *testing.T) {
-	onTwoNodes(t, func(t *testing.T, n *twoNodes) {
-		n.share()
-		trans := n.open(0, grant)
-		message := toElection(store.GroupID{Keyspace: 1}, 0, &raft.RequestVoteRequest{Term: 4})
-		message.Election = nil
-
-		err := trans.mux.exchangeShared(t.Context(), trans.mux.peer("n2").electionConn(), message, 0, new(raft.RequestVoteResponse))
-
-		if !errors.Is(err, errNoMember) {
-			t.Errorf("got %v, want a refusal", err)
 		}
 	})
 }

@@ -12,10 +12,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"io"
 	"net"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -69,10 +67,9 @@ const (
 	// new group at different moments, and after a refusal the other node would pause before its
 	// next attempt.
 	groupWait = time.Second
-	// sharedHello is the first byte that a node sends on a connection that groups share. A node of an
-	// earlier release does not know the group in the header, and closes the connection.
+	// sharedHello is the first byte that a node sends on a connection that groups share. Nodes of 0.9.0 need it.
 	sharedHello = 1
-	// shareAgain is the time after which such a node may have been upgraded.
+	// shareAgain is the pause before a shared connection is dialed again, during which groups do without it.
 	shareAgain = 3 * time.Second
 )
 
@@ -213,8 +210,6 @@ func (m *Mux) dial(ctx context.Context, to string, group store.GroupID, lineage 
 	return conn, nil
 }
 
-var errNoSharing = errors.New("cp: the node shares no connections")
-
 // dialShared opens a connection that groups share. kind is beatGroup, appendGroup, pipelineGroup or termGroup.
 func (m *Mux) dialShared(ctx context.Context, to string, kind store.GroupID) (net.Conn, error) {
 	conn, err := m.dial(ctx, to, kind, 0)
@@ -225,12 +220,9 @@ func (m *Mux) dialShared(ctx context.Context, to string, kind store.GroupID) (ne
 	defer stop()
 	var hello [1]byte
 	_ = conn.SetReadDeadline(time.Now().Add(groupWait + RequestTimeout))
-	if _, err := io.ReadFull(conn, hello[:]); err != nil || hello[0] != sharedHello {
+	if _, err := io.ReadFull(conn, hello[:]); err != nil {
 		_ = conn.Close()
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			return nil, err
-		}
-		return nil, errNoSharing
+		return nil, err
 	}
 	_ = conn.SetReadDeadline(time.Time{})
 	return conn, nil

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/sys/stall"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 )
@@ -32,10 +31,6 @@ const (
 	// maxSilence is how long a sender may pause within a request. Raft reads a snapshot on its main
 	// goroutine, so the member does not vote until the snapshot has arrived or has failed.
 	maxSilence = 2 * RequestTimeout
-	// installTime is how long a member that sends no reports may take to install a snapshot.
-	installTime = 30 * time.Second
-	// leastRate is the bytes per second that a sender assumes until the cluster version allows reports.
-	leastRate = 16 << 10
 	// slownessMemory is how long after the last sign of a slow request a response may still wait behind it.
 	slownessMemory = RequestTimeout
 	// queueDelay is assumed as soon as a request seems to fill a link. Heartbeats then wait in the link's queue, and
@@ -49,20 +44,8 @@ func fillsLinkAfter(lease time.Duration) time.Duration {
 	return min(reportPeriod*2/3, cmp.Or(lease, reportPeriod)*5/6)
 }
 
-// reportsProgress reports whether all nodes understand progress reports.
-func (m *Mux) reportsProgress() bool {
-	groups := m.groups()
-	return len(groups) > 0 && groups[0].cfg.Version.Allows(clusterversion.ProgressReports)
-}
-
-// silenceLimit returns how long a node may be silent after a request of the given size.
-func (m *Mux) silenceLimit(node string, size int64) time.Duration {
-	limit := RequestTimeout + 2*m.RoundTrip(node)
-	if !m.reportsProgress() {
-		limit += time.Duration(size/leastRate) * time.Second
-	}
-	return limit
-}
+// silenceLimit returns how long a node may be silent after a request.
+func (m *Mux) silenceLimit(node string) time.Duration { return RequestTimeout + 2*m.RoundTrip(node) }
 
 // noteSlow records that a request to or from a node is still in progress after the given time.
 func (m *Mux) noteSlow(node string, age time.Duration) {

@@ -69,23 +69,21 @@ func TestHeartbeatCarriesOnlyChanges(t *testing.T) {
 	before := []claim{{term: 1}, {term: 2}, {term: 3}}
 	changed := []claim{{term: 1}, {term: 2, match: Position{7, 2, 6}}, {term: 3}}
 	for _, tt := range []struct {
-		claims   []claim
-		upgraded bool
-		size     int
+		claims []claim
+		size   int
 	}{
-		{before, true, 4},
-		{changed, true, 8 + claimLen},
-		{changed, false, 4 + 3*claimLen},
-		{changed[1:], true, 4 + 2*claimLen},
-		{nil, true, 4},
+		{before, 4},
+		{changed, 8 + claimLen},
+		{changed[1:], 4 + 2*claimLen},
+		{nil, 4},
 	} {
-		beat := encodeBeat(tt.claims, before, tt.upgraded)
+		beat := encodeBeat(tt.claims, before)
 		got, err := readBeat(bytes.NewReader(beat), slices.Clone(before))
 		if err != nil || !slices.Equal(got, tt.claims) || len(beat) != tt.size {
 			t.Errorf("%+v arrives in %d bytes as %+v, %v", tt, len(beat), got, err)
 		}
 	}
-	if _, err := readBeat(bytes.NewReader(encodeBeat(changed, before, true)), nil); err == nil {
+	if _, err := readBeat(bytes.NewReader(encodeBeat(changed, before)), nil); err == nil {
 		t.Error("a change of an unknown claim is accepted")
 	}
 }

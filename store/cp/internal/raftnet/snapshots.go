@@ -147,6 +147,9 @@ func (c *catchUps) appended(id raft.ServerID, args *raft.AppendEntriesRequest) {
 	}
 }
 
+// installTime is how long a member may take no entry after it was sent a snapshot.
+const installTime = 30 * time.Second
+
 // Needed returns the first entry that a member needs to catch up after a snapshot, or the greatest
 // index if there is none. It gives up on members that need an entry before floor, and on those that
 // have taken nothing for installTime.

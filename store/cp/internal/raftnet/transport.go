@@ -11,7 +11,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
@@ -44,7 +43,6 @@ type Config struct {
 	Log     Log
 	Tap     tap.Port
 	Rounds  *groupcommit.Rounds // of the node; optional
-	Version *clusterversion.Local
 	// Progress, if not nil, is noted while slow requests of the group advance.
 	Progress *stall.Progress
 	// Process answers a request of another member. It returns false if the member is ending.

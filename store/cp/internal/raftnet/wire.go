@@ -18,7 +18,7 @@ import (
 )
 
 // network sends Raft's requests to other members of a group and receives theirs. It uses the
-// protocol of raft.NetworkTransport, like earlier releases. That type allocates 256 KiB at each end
+// protocol of raft.NetworkTransport. That type allocates 256 KiB at each end
 // of a connection, and a node has several connections for each group and member.
 //
 // A request is a byte with its kind, and its fields. The response is an error text and the
@@ -55,7 +55,7 @@ const (
 	requestBuffer = 32 << 10
 )
 
-var encoding, decoding = releasedEncoding(), newDecoding()
+var encoding, decoding = newEncoding(), newDecoding()
 
 // newDecoding returns a decoding that allocates the data of a usual entry at once. By default it would
 // grow in steps of 256 KiB, and be copied at each.
@@ -65,8 +65,8 @@ func newDecoding() *codec.MsgpackHandle {
 	return h
 }
 
-// releasedEncoding returns the encoding of earlier releases, which differs in how it writes times.
-func releasedEncoding() *codec.MsgpackHandle {
+// newEncoding returns the encoding of raft.NetworkTransport, which differs from the default in how it writes times.
+func newEncoding() *codec.MsgpackHandle {
 	h := new(codec.MsgpackHandle)
 	h.TimeNotBuiltin = true
 	return h
@@ -205,12 +205,9 @@ func (n *network) closeIdle() {
 
 // exchange sends a request over c and receives its response.
 func (n *network) exchange(c *peerConn, r request) error {
-	limit, reported := n.mux.silenceLimit(c.member, r.size), n.mux.reportsProgress()
-	if r.snapshot != nil && !reported {
-		limit += installTime
-	}
-	if r.size <= stall.Large || !reported {
-		out := stall.Writer{To: c, SetDeadline: c.SetWriteDeadline, Limit: stall.Limit{Silence: min(limit, installTime)}}
+	limit := n.mux.silenceLimit(c.member)
+	if r.size <= stall.Large {
+		out := stall.Writer{To: c, SetDeadline: c.SetWriteDeadline, Limit: stall.Limit{Silence: limit}}
 		if err := r.send(&out); err != nil {
 			return err
 		}
@@ -329,10 +326,8 @@ func (m *Mux) serve(c net.Conn, progress func(report), process func(raft.RPC) (r
 	defer c.Close()
 	source := m.newRequestReader(c, func(r report) {
 		progress(r)
-		if m.reportsProgress() {
-			_ = c.SetWriteDeadline(time.Now().Add(maxSilence))
-			_, _ = c.Write([]byte{byte(r)}) // after an error the response fails, too
-		}
+		_ = c.SetWriteDeadline(time.Now().Add(maxSilence))
+		_, _ = c.Write([]byte{byte(r)}) // after an error the response fails, too
 	})
 	in := bufio.NewReaderSize(source, requestBuffer)
 	dec := codec.NewDecoder(in, decoding)

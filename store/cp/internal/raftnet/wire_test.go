@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// library is raft.NetworkTransport, as earlier releases use it, on a loopback address.
+// library is raft.NetworkTransport on a loopback address.
 type library struct {
 	*raft.NetworkTransport
 	addr string
@@ -74,15 +74,6 @@ func (n *network) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args *
 	return n.exchange(c, request{kind: installSnapshot, args: args, resp: resp, snapshot: data, size: args.Size})
 }
 
-// caller sends requests, as both transports do.
-type caller interface {
-	AppendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
-	RequestVote(raft.ServerID, raft.ServerAddress, *raft.RequestVoteRequest, *raft.RequestVoteResponse) error
-	RequestPreVote(raft.ServerID, raft.ServerAddress, *raft.RequestPreVoteRequest, *raft.RequestPreVoteResponse) error
-	TimeoutNow(raft.ServerID, raft.ServerAddress, *raft.TimeoutNowRequest, *raft.TimeoutNowResponse) error
-	InstallSnapshot(raft.ServerID, raft.ServerAddress, *raft.InstallSnapshotRequest, *raft.InstallSnapshotResponse, io.Reader) error
-}
-
 // arrived is a request as the other end has received it.
 type arrived struct {
 	request any
@@ -91,7 +82,7 @@ type arrived struct {
 
 // exchange sends a request of each kind to a member that answers with answer, and checks what arrives
 // at both ends.
-func exchange(t *testing.T, from caller, to string, answer func(func(raft.RPC) raft.RPCResponse)) {
+func exchange(t *testing.T, from *network, to string, answer func(func(raft.RPC) raft.RPCResponse)) {
 	t.Helper()
 	header := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n1"), Addr: []byte("n1")}
 	entry := &raft.Log{Index: 8, Term: 3, Type: raft.LogCommand, Data: make([]byte, 3*requestBuffer), Extensions: []byte("x"), AppendedAt: time.Unix(1700000000, 5).UTC()}
@@ -145,18 +136,18 @@ func exchange(t *testing.T, from caller, to string, answer func(func(raft.RPC) r
 	}
 }
 
-func TestEarlierReleasesUnderstandRequests(t *testing.T) {
-	old := newLibrary(t)
-	exchange(t, newNetwork(t), old.addr, func(respond func(raft.RPC) raft.RPCResponse) {
+func TestLibraryUnderstandsRequests(t *testing.T) {
+	peer := newLibrary(t)
+	exchange(t, newNetwork(t), peer.addr, func(respond func(raft.RPC) raft.RPCResponse) {
 		go func() {
-			rpc := <-old.Consumer()
+			rpc := <-peer.Consumer()
 			resp := respond(rpc)
 			rpc.Respond(resp.Response, resp.Error)
 		}()
 	})
 }
 
-func TestRequestsOfEarlierReleasesAreUnderstood(t *testing.T) {
+func TestRequestsKeepTheirFields(t *testing.T) {
 	ln, answers := listen(t), make(chan func(raft.RPC) raft.RPCResponse, 1)
 	go func() {
 		for {
@@ -167,7 +158,7 @@ func TestRequestsOfEarlierReleasesAreUnderstood(t *testing.T) {
 			go NewMux(nil).serve(c, func(report) {}, func(rpc raft.RPC) (raft.RPCResponse, bool) { return (<-answers)(rpc), true })
 		}
 	}()
-	exchange(t, newLibrary(t), ln.Addr().String(), func(respond func(raft.RPC) raft.RPCResponse) { answers <- respond })
+	exchange(t, newNetwork(t), ln.Addr().String(), func(respond func(raft.RPC) raft.RPCResponse) { answers <- respond })
 }
 
 // A member that was restarted is reached at the second attempt, although several connections to the

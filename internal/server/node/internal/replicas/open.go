@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/keycopy"
 	"github.com/dialkv/dialkv/internal/observe/telemetry"
@@ -111,10 +110,8 @@ func (h *Host) openReplica(id store.GroupID, k shard.Keyspace, p *pacer) (Replic
 	cfg := ap.Config{
 		Node: h.cfg.Node, Group: id, Placement: PlacementOf(k, id.Shard), Generation: k.Move(id.Shard).Generation,
 		Policy: k.Policy, W: k.W, Durability: k.Durability,
-		ManyGroupDeps: func() bool { return h.cfg.Version.Allows(clusterversion.Floor) },
-		CompactActors: func() bool { return h.cfg.Version.Allows(clusterversion.CompactActors) },
-		Gate:          func() logpb.Gate { return h.cfg.Gate(id.Keyspace) },
-		Engine:        h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id)}, Clock: h.cfg.Clock,
+		Gate:   func() logpb.Gate { return h.cfg.Gate(id.Keyspace) },
+		Engine: h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id)}, Clock: h.cfg.Clock,
 		Transfers: h.cfg.Pool.StreamTransfers, Alive: h.cfg.Alive, Pace: p.wait, WindowBudget: h.cfg.Windows,
 		LogBytes: h.cfg.CausalLog, Recent: h.cfg.Recent, Rounds: &h.rounds, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 	}
@@ -157,8 +154,7 @@ func (h *Host) apEvents(id store.GroupID) ap.Events {
 func (h *Host) openCP(id store.GroupID, bootstrap []string, firstRevision uint64, pace func(context.Context, int)) (*cp.Replica, error) {
 	return cp.Open(cp.Config{
 		Node: h.cfg.Node, Group: id, Bootstrap: bootstrap, FirstRevision: firstRevision, Pace: pace, Version: h.cfg.Version,
-		ManyGroupDeps: func() bool { return h.cfg.Version.Allows(clusterversion.ManyGroupDeps) },
-		Engine:        h.cfg.Engine, Mux: h.cfg.Mux, Peers: h.cfg.Pool.Peers(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
+		Engine: h.cfg.Engine, Mux: h.cfg.Mux, Peers: h.cfg.Pool.Peers(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 		OpenLog: h.cfg.OpenLog(id), Timing: h.cfg.Timing, Compaction: h.cfg.Compaction, Recent: h.cfg.Recent, Clock: h.cfg.Clock,
 		Events: cp.Events{Logger: telemetry.Raft(h.cfg.Logger, "node", h.cfg.Node, "group", id.String()), Leader: func(group store.GroupID, leader string, term uint64) {
 			h.cfg.Counters.Leaderless.Leader(group, leader)
