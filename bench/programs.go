@@ -34,9 +34,6 @@ func build(ctx context.Context, dir string, withRelease bool) (p programs, err e
 	if err != nil {
 		return p, err
 	}
-	if cache == "" {
-		return p, fmt.Errorf("the release %s is not in the git history", release)
-	}
 	p.released = filepath.Join(cache, "kvctl")
 	ours, err1 := toolchain(p.current)
 	theirs, err2 := toolchain(p.released)

@@ -2,8 +2,6 @@ package link
 
 import "time"
 
-// tools/compat adds this file to earlier releases, so that they are compared on the same links.
-
 const (
 	// fullRate is the bytes per second for which the buffers of a link without a limit suffice: 1 Gbit/s.
 	fullRate = 125_000_000

@@ -102,10 +102,6 @@ var statedLimits = map[string][]struct{ text, dir, names string }{
 		{"transferred less than # in", "internal/sys/stall", "Large"},
 		{"gRPC call are limited to #.", "internal/server/rpc/internal/meter", "maxHeaders"},
 	},
-	"docs/compatibility.md": {
-		{"| more than # groups in a keyspace |", catalogDir, "maxOldGroups"},
-		{"| more than # steps or comparisons in a transaction |", "store", "MaxSteps"},
-	},
 }
 
 // quantityPattern matches a number of the manual, and captures its digits and its unit.

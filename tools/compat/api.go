@@ -2,52 +2,84 @@ package main
 
 import (
 	"context"
+	"errors"
 	"go/types"
+	"os"
+	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 
 	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/packages"
 )
 
-// brokenAPI lists the parts of the exported Go API of the release that were removed or
-// changed incompatibly.
-func brokenAPI(ctx context.Context, root string, r release) ([]string, error) {
-	source, err := r.source(ctx, root)
+// supported lists the packages that docs/compatibility.md of the last release supports.
+var supported = []string{"./client/...", "./store", "./jepsen-lite/check", "./jepsen-lite/guarantee", "./jepsen-lite/history"}
+
+// apiDifferences lists what was removed from, or changed incompatibly in, the supported packages in source.
+func apiDifferences(ctx context.Context, source string) (all []difference, _ error) {
+	before, err := load(ctx, source, supported)
 	if err != nil {
 		return nil, err
 	}
-	before, err := load(ctx, source, runtime.GOOS, false)
+	var remaining []string
+	for dir := range before {
+		if _, err := os.Stat(filepath.Join(root, dir)); err == nil {
+			remaining = append(remaining, "./"+dir)
+		}
+	}
+	now, err := load(ctx, root, remaining)
 	if err != nil {
 		return nil, err
 	}
-	now, err := load(ctx, root, runtime.GOOS, false)
-	if err != nil {
-		return nil, err
-	}
-	var broken []string
-	for path, old := range before {
-		if strings.Contains(path+"/", "/internal/") {
+	for dir, old := range before {
+		if now[dir] == nil {
+			all = append(all, difference{"package " + dir + ": removed", []string{dir}})
 			continue
 		}
-		if now[path] == nil {
-			broken = append(broken, "package "+path+": removed")
-			continue
-		}
-		for _, change := range apidiff.Changes(old, now[path]).Changes {
-			if !change.Compatible && !onlyMoved(change.Message) {
-				broken = append(broken, "package "+path+": "+change.Message)
-			}
-		}
-		for _, message := range brokenAliases(old, now[path]) {
-			broken = append(broken, "package "+path+": "+message)
+		all = append(all, packageDifferences(old, now[dir])...)
+	}
+	return all, nil
+}
+
+// load returns the importable packages that match the patterns, by their directory in the module.
+func load(ctx context.Context, module string, patterns []string) (map[string]*types.Package, error) {
+	config := &packages.Config{Context: ctx, Dir: module, Mode: packages.NeedName | packages.NeedTypes}
+	loaded, err := packages.Load(config, patterns...)
+	if err != nil {
+		return nil, err
+	}
+	if packages.PrintErrors(loaded) > 0 || len(loaded) == 0 {
+		return nil, errors.New("cannot compile the supported packages in " + module)
+	}
+	byDir := map[string]*types.Package{}
+	for _, p := range loaded {
+		if !strings.Contains(p.PkgPath+"/", "/internal/") {
+			byDir[strings.TrimPrefix(p.PkgPath, "github.com/dialkv/dialkv/")] = p.Types
 		}
 	}
-	return broken, nil
+	return byDir, nil
+}
+
+// packageDifferences names each difference by the package and the identifier, such as store and Query.Batch.
+func packageDifferences(old, now *types.Package) (all []difference) {
+	messages := brokenAliases(old, now)
+	for _, change := range apidiff.Changes(old, now).Changes {
+		if !change.Compatible && !onlyMoved(change.Message) {
+			messages = append(messages, change.Message)
+		}
+	}
+	for _, message := range messages {
+		name := identifier.FindString(pointerReceiver.ReplaceAllString(message, "$1"))
+		all = append(all, difference{"package " + old.Name() + ": " + message, []string{old.Name(), name}})
+	}
+	return all
 }
 
 var (
-	changedType = regexp.MustCompile(`: changed from (.+) to (.+)$`)
+	identifier      = regexp.MustCompile(`^[^:,]+`)
+	pointerReceiver = regexp.MustCompile(`^\(\*(\w+)(?:\[.*?\])?\)`)
+	changedType     = regexp.MustCompile(`: changed from (.+) to (.+)$`)
 	// internalPath matches the qualifier of a type that programs cannot import.
 	internalPath = regexp.MustCompile(`github\.com/dialkv/dialkv/([\w-]+/)*internal/[\w/]+\.`)
 )

@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"go/types"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -32,6 +33,19 @@ func TestAliasKeepsTheMembersOfItsType(t *testing.T) {
 	now := checkSource(t, "type T = t; type t struct{ A int; B []int }; type I = interface{ M(); N() }")
 	want := []string{"I: has new methods", "T.B: removed or changed", "T.C: removed or changed", "T.M: removed or changed", "T: is no longer comparable"}
 	if got := slices.Sorted(slices.Values(brokenAliases(old, now))); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestDifferenceIsNamedByPackageAndIdentifier(t *testing.T) {
+	old := checkSource(t, "type T struct{ A int }; func (*T) M() {}; func (T) V() {}; func F(int) {}; const Kept = 1")
+	now := checkSource(t, "type T struct{}; func F(string) {}; const Kept, Added = 1, 2")
+	var got []string
+	for _, d := range packageDifferences(old, now) {
+		got = append(got, strings.Join(d.names, " "))
+	}
+	slices.Sort(got)
+	if want := []string{"p F", "p T.A", "p T.M", "p T.V"}; !slices.Equal(slices.Compact(got), want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -1,18 +1,10 @@
-// Command compat reports what a change breaks for users of dialkv: programs that import it, scripts
-// that call kvctl and kvnode, and clients of its protobuf API. It compares the working tree with
-// each release in the git history, or only with the newest if that word follows the name of a check.
+// Command compat compares the working tree with the last release, and builds releases from the git history.
 //
-//	go -C tools run ./compat api        the exported Go API
-//	go -C tools run ./compat commands   commands and flags
-//	go -C tools run ./compat proto      the protobuf API
-//	go -C tools run ./compat routes     the HTTP routes
-//	go -C tools run ./compat rows       the rows that cp replicas store for random commands
-//	go -C tools run ./compat behavior   failures and latency of random workloads; -h lists its flags
-//	go -C tools run ./compat cost       the instructions of a put and a get; -h lists its flags
-//	go -C tools run ./compat programs 0.9.0
-//	                                    print the directory with kvctl and kvnode of that release
-//	go -C tools run ./compat types windows darwin
-//	                                    whether the code compiles for these systems
+//	go -C tools run ./compat api             checks the Go API of the supported packages
+//	go -C tools run ./compat proto           checks the protobuf API
+//	go -C tools run ./compat named           prints the code spans under "Needs action" in the changelog
+//	go -C tools run ./compat source          prints the directory with the files of the last release
+//	go -C tools run ./compat programs 0.9.0  prints the directory with kvctl and kvnode of that release
 package main
 
 import (
@@ -21,92 +13,64 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"regexp"
 	"slices"
+	"strings"
 )
 
-var checks = map[string]func(ctx context.Context, root string, r release) ([]string, error){
-	"api":      brokenAPI,
-	"commands": brokenCommands,
-	"proto":    brokenProto,
-	"routes":   brokenRoutes,
-	"rows":     brokenRows,
-}
+// root is the repository, as seen from the module tools.
+const root = ".."
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	err := execute(ctx, os.Args[1:])
+	output, err := execute(ctx, os.Args[1:])
 	stop()
-	if errors.Is(err, errNoHistory) {
-		fmt.Fprintln(os.Stderr, "SKIPPED:", err)
-		return
-	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "compat:", err)
 		os.Exit(1)
 	}
+	fmt.Println(output)
 }
 
-func execute(ctx context.Context, args []string) error {
-	const root = ".." // of the module tools
-	switch {
-	case len(args) > 1 && args[0] == "types":
-		for _, goos := range args[1:] {
-			if _, err := load(ctx, root, goos, true); err != nil {
-				return fmt.Errorf("the code does not compile for %s:\n%w", goos, err)
-			}
-		}
-		return nil
-	case len(args) > 0 && args[0] == "behavior":
-		return compareBehavior(ctx, root, args[1:])
-	case len(args) > 0 && args[0] == "cost":
-		return compareCost(ctx, root, args[1:])
-	case len(args) == 2 && args[0] == "programs":
+// execute runs a command, and returns its output.
+func execute(ctx context.Context, args []string) (string, error) {
+	if len(args) == 2 && args[0] == "programs" {
 		r, err := findRelease(releases, args[1])
 		if err != nil {
-			return err
+			return "", err
 		}
-		dir, err := r.programs(ctx, root)
-		if err == nil {
-			fmt.Println(dir)
-		}
-		return err
-	case len(args) == 1 && checks[args[0]] != nil:
-		return compare(ctx, root, args[0], releases)
-	case len(args) == 2 && checks[args[0]] != nil && args[1] == "newest":
-		return compare(ctx, root, args[0], releases[len(releases)-1:])
+		return r.programs(ctx, root)
 	}
-	return fmt.Errorf("%q: api|commands|proto|routes|rows [newest], behavior|cost [FLAG…], programs RELEASE, or types GOOS…", args)
+	switch strings.Join(args, " ") {
+	case "api":
+		return compare(ctx, apiDifferences)
+	case "proto":
+		return compare(ctx, protoDifferences)
+	case "named":
+		actions, err := readActions()
+		return strings.Join(slices.Concat(actions...), "\n"), err
+	case "source":
+		return lastRelease().source(ctx, root)
+	}
+	return "", errors.New("usage: compat api | proto | named | source | programs RELEASE")
 }
 
-// compare runs the named check against each of the given releases.
-func compare(ctx context.Context, root, check string, with []release) error {
-	var errs []error
-	for _, r := range slices.Backward(with) { // a shallow clone may have only the newer ones
-		broken, err := checks[check](ctx, root, r)
-		if errors.Is(err, errNoHistory) && errors.Join(errs...) != nil {
-			break // do not hide what was found
-		}
-		if err != nil {
-			return errors.Join(append(errs, fmt.Errorf("release %s: %w", r, err))...)
-		}
-		errs = append(errs, judge(r, broken))
+// compare calls find with the directory of the last release. It fails if the changelog does not name each difference.
+func compare(ctx context.Context, find func(ctx context.Context, source string) ([]difference, error)) (string, error) {
+	actions, err := readActions()
+	if err != nil {
+		return "", err
 	}
-	return errors.Join(errs...)
-}
-
-var position = regexp.MustCompile(`^(\S+\.proto):\d+:\d+:`)
-
-// judge returns an error that lists what is broken and not accepted, or nil.
-func judge(r release, broken []string) error {
-	var errs []error
-	for _, line := range slices.Sorted(slices.Values(broken)) {
-		if _, ok := accepted[position.ReplaceAllString(line, "$1:")]; !ok {
-			errs = append(errs, errors.New(line))
-		}
+	source, err := lastRelease().source(ctx, root)
+	if err != nil {
+		return "", err
 	}
-	if len(errs) == 0 {
-		return nil
+	differences, err := find(ctx, source)
+	if err != nil {
+		return "", err
 	}
-	return fmt.Errorf("incompatible with the release %s; restore these, or add them to tools/compat/accepted.go with a reason:\n%w", r, errors.Join(errs...))
+	if unnamed := actions.unnamed(differences); len(unnamed) > 0 {
+		return "", fmt.Errorf("these changes break users of %s. Undo each, or give its upgrade step under \"Needs action\" in CHANGELOG.md:\n%s",
+			lastRelease(), strings.Join(unnamed, "\n"))
+	}
+	return fmt.Sprintf("%d incompatible changes since %s, none missing from the changelog", len(differences), lastRelease()), nil
 }

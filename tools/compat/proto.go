@@ -2,27 +2,32 @@ package main
 
 import (
 	"context"
-	"errors"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 )
 
-// brokenProto lists what buf finds that breaks clients of the released protobuf API, or readers of
-// data that was stored with it. buf.yaml has its rules.
-func brokenProto(ctx context.Context, root string, r release) ([]string, error) {
-	source, err := r.source(ctx, root)
-	if err != nil {
-		return nil, err
-	}
+// quotedName matches a name in a message of buf, but not the number of a field.
+var quotedName = regexp.MustCompile(`"([A-Za-z_][^" ]*)"`)
+
+// protoDifferences lists what buf finds that breaks clients of the protobuf API in source. Each difference
+// has the names that buf quotes, such as those of a field and its message.
+func protoDifferences(ctx context.Context, source string) (all []difference, _ error) {
 	cmd := buf(ctx, "breaking", "--against", source)
 	cmd.Dir, cmd.Stderr = root, os.Stderr
 	out, err := cmd.Output()
-	var failed *exec.ExitError
-	if errors.As(err, &failed) && len(out) > 0 {
-		return strings.Split(strings.TrimSpace(string(out)), "\n"), nil
+	if len(out) == 0 {
+		return nil, err
 	}
-	return nil, err
+	for line := range strings.Lines(string(out)) {
+		d := difference{message: strings.TrimSpace(line)}
+		for _, m := range quotedName.FindAllStringSubmatch(line, -1) {
+			d.names = append(d.names, m[1])
+		}
+		all = append(all, d)
+	}
+	return all, nil
 }
 
 // buf returns a command that runs the program named by the environment variable BUF. Without it, the

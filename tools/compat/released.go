@@ -12,10 +12,10 @@ import (
 	"strings"
 )
 
-// release is a commit with which later ones must be compatible.
+// release is a released commit.
 type release struct{ number, commit string }
 
-// releases lists the releases of docs/compatibility.md, oldest first.
+// releases lists the first release of each stored format, from which the fixtures are written, and then the last release.
 var releases = []release{
 	{"0.1.0", "31c890a696306417995d7e54509c5c4f6a84a919"},
 	{"0.2.0", "bb42c55f4c077bb65251d8fee75e873181a31cf7"},
@@ -24,9 +24,10 @@ var releases = []release{
 	{"0.5.0", "90affe619456735c36609c4e36da7c3aa2d2a058"},
 	{"0.6.0", "c7b9f921e3f1e79548a845c5b9d1b127334c12f4"},
 	{"0.7.0", "c59d02ffca2242c574322ed05133411bdda83d8e"},
-	{"0.8.0", "5c54f7e6ccc179acb29a222a0af2cc80cbf28bd4"},
 	{"0.9.0", "5827ec383daa5506873cfaad2c7d6f24c8b14529"},
 }
+
+func lastRelease() release { return releases[len(releases)-1] }
 
 // String returns the number.
 func (r release) String() string { return r.number }
@@ -45,18 +46,15 @@ func findRelease(list []release, name string) (release, error) {
 	return list[i], nil
 }
 
-// pinned lists the modules whose versions a release takes from the working tree. The releases name
-// a version of raft that must not be used (ADR 0002).
+// pinned lists the modules whose versions a release takes from the working tree. The releases 0.1.0 and
+// 0.2.0 name a version of raft that must not be used (ADR 0002).
 var pinned = []string{"github.com/hashicorp/raft", "github.com/hashicorp/memberlist", "github.com/hashicorp/go-metrics"}
-
-// errNoHistory means that a release is not available for a comparison.
-var errNoHistory = errors.New("no git history here")
 
 // source returns a directory with the files of the release. It is in the user's
 // cache, so that the go command can use its earlier build results.
 func (r release) source(ctx context.Context, root string) (string, error) {
-	if err := r.inHistory(ctx, root); err != nil {
-		return "", err
+	if git(ctx, root, nil, "cat-file", "-e", r.commit+"^{commit}") != nil {
+		return "", fmt.Errorf("the release %s is not in the git history; in a clone of the repository, run: git fetch origin %s", r, r.commit)
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -89,36 +87,15 @@ func pin(ctx context.Context, root, dir string) error {
 	return run(ctx, dir, nil, "go", "mod", "tidy")
 }
 
-// inHistory returns errNoHistory if the commit is missing because the clone is shallow,
-// or because this is not a git checkout.
-func (r release) inHistory(ctx context.Context, root string) error {
-	missing := git(ctx, root, nil, "cat-file", "-e", r.commit+"^{commit}")
-	if missing == nil {
-		return nil
-	}
-	cmd := exec.CommandContext(ctx, "git", "rev-parse", "--is-shallow-repository")
-	cmd.Dir = root
-	switch shallow, err := cmd.Output(); {
-	case err != nil:
-		return fmt.Errorf("%w: not a git checkout", errNoHistory)
-	case strings.TrimSpace(string(shallow)) == "true":
-		return fmt.Errorf("%w: the clone is shallow and lacks %s; git fetch --unshallow", errNoHistory, r)
-	}
-	return missing
-}
-
 // programs returns a directory with kvctl and kvnode of the release.
 func (r release) programs(ctx context.Context, root string) (string, error) {
 	source, err := r.source(ctx, root)
 	if err != nil {
 		return "", err
 	}
-	return once(source+"-bin", func(dir string) error { return build(ctx, source, dir) })
-}
-
-// build builds kvctl and kvnode into a directory.
-func build(ctx context.Context, source, dir string) error {
-	return run(ctx, source, nil, "go", "build", "-o", dir+string(filepath.Separator), "./cmd/...")
+	return once(source+"-bin", func(dir string) error {
+		return run(ctx, source, nil, "go", "build", "-o", dir+string(filepath.Separator), "./cmd/...")
+	})
 }
 
 // once creates a directory with the function fill, if it does not exist. The directory gets its

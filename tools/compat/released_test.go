@@ -1,6 +1,9 @@
 package main
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestReleaseIsFoundByNumberAndByCommit(t *testing.T) {
 	for name, want := range map[string]string{
@@ -10,5 +13,12 @@ func TestReleaseIsFoundByNumberAndByCommit(t *testing.T) {
 		if got, err := findRelease(releases, name); got.number != want || (err != nil) != (want == "") {
 			t.Errorf("%q is release %q, want %q: %v", name, got, want, err)
 		}
+	}
+}
+
+func TestMissingHistoryFailsWithTheCommandThatFetchesIt(t *testing.T) {
+	_, err := lastRelease().source(t.Context(), t.TempDir())
+	if err == nil || !strings.Contains(err.Error(), "git fetch origin "+lastRelease().commit) {
+		t.Errorf("got %v", err)
 	}
 }
