@@ -35,7 +35,7 @@ func TestMutantsOfTheCodeTourAreCaught(t *testing.T) {
 		var script []string
 		for _, m := range blocks {
 			script = append(script, "env "+mutant.Switch(m[1]))
-			script = append(script, consoleScript(t, chapter, "```console\n$ kvctl "+m[2]+"```")...)
+			script = append(script, consoleScript(t, chapter, "```console\n$ kvctl "+m[2]+"```", asShown)...)
 		}
 		name := strings.TrimSuffix(filepath.Base(chapter), ".md") + ".txt"
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(strings.Join(script, "\n")+"\n"), 0o600); err != nil {

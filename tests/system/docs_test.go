@@ -19,9 +19,23 @@ import (
 // with "&", and then "wait" requires that no request of that load has failed.
 func TestDocsRun(t *testing.T) {
 	linktest.Long(t)
+	runManual(t, root, asShown)
+}
+
+// example is a command of a console block.
+type example struct {
+	command, shown string
+	// unchecked means that the command runs, but may have any exit status and output.
+	unchecked bool
+}
+
+func asShown(e example) example { return e }
+
+// runManual runs the console blocks of the manual in source. It passes each example through adapt.
+func runManual(t *testing.T, source string, adapt func(example) example) {
 	dir := t.TempDir()
-	pages := []string{filepath.Join(root, "README.md")}
-	err := filepath.WalkDir(filepath.Join(root, "docs"), func(path string, _ fs.DirEntry, err error) error {
+	pages := []string{filepath.Join(source, "README.md")}
+	err := filepath.WalkDir(filepath.Join(source, "docs"), func(path string, _ fs.DirEntry, err error) error {
 		if strings.HasSuffix(path, ".md") {
 			pages = append(pages, path)
 		}
@@ -36,7 +50,7 @@ func TestDocsRun(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		lines := consoleScript(t, page, string(text))
+		lines := consoleScript(t, page, string(text), adapt)
 		if commands += len(lines); len(lines) == 0 {
 			continue
 		}
@@ -80,23 +94,28 @@ func shownStatus(shown string) int {
 }
 
 // consoleScript returns the commands of a page as lines of a test script.
-func consoleScript(t *testing.T, page, text string) (script []string) {
+func consoleScript(t *testing.T, page, text string, adapt func(example) example) (script []string) {
 	for _, block := range consoleBlock.FindAllStringSubmatch(text, -1) {
-		for _, example := range strings.Split(strings.TrimPrefix(block[1], "$ "), "\n$ ") {
-			command, shown, _ := strings.Cut(example, "\n")
+		for part := range strings.SplitSeq(strings.TrimPrefix(block[1], "$ "), "\n$ ") {
+			command, shown, _ := strings.Cut(part, "\n")
 			if err := pastetest.Check(command); err != nil {
 				t.Fatalf("%s: %v", page, err)
 			}
-			steps := scriptLines("$ "+strings.TrimSpace(command), shownStatus(shown))
+			e := adapt(example{command: strings.TrimSpace(command), shown: shown})
+			if e.unchecked {
+				script = append(script, "unchecked "+strings.ReplaceAll(e.command, `"`, "'"))
+				continue
+			}
+			steps := scriptLines("$ "+e.command, shownStatus(e.shown))
 			if steps == nil {
 				t.Fatalf("%s: a console block has %q, which is not a kvctl command", page, command)
 			}
 			script = append(script, steps...)
 			compare := "printed ordered"
-			if siblings.MatchString(shown) {
+			if siblings.MatchString(e.shown) {
 				compare = "printed sorted"
 			}
-			if lines := outputLines(shown); len(lines) > 0 {
+			if lines := outputLines(e.shown); len(lines) > 0 {
 				script = append(script, execCondition.FindString(steps[0])+compare+scriptArguments(lines))
 			}
 		}

@@ -1,6 +1,8 @@
 package system
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,20 +17,28 @@ import (
 // expectShownOutput runs cmd, and compares its output with the lines after "$ command" on a page of the manual.
 func expectShownOutput(t *testing.T, page, command string, cmd *exec.Cmd) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, "docs", page))
+	if err := compareWithPage(filepath.Join(root, "docs", page), command, cmd); err != nil {
+		t.Error(err)
+	}
+}
+
+// compareWithPage is expectShownOutput for a page at any path. It returns the difference.
+func compareWithPage(page, command string, cmd *exec.Cmd) error {
+	text, err := os.ReadFile(page)
 	if err != nil {
-		t.Fatal(err)
+		return err
 	}
 	_, shown, found := strings.Cut(string(text), "\n$ "+command+"\n")
 	if !found {
-		t.Fatalf("%s lacks the command %q", page, command)
+		return fmt.Errorf("%s lacks the command %q", page, command)
 	}
 	shown, _, _ = strings.Cut(shown, "```")
 	shown, _, _ = strings.Cut(shown, "\n$ ")
 	out, err := cmd.CombinedOutput()
 	if err != nil || !outputMatches(outputLines(shown), outputLines(string(out)), nil) {
-		t.Errorf("%s shows:\n%s\n%s printed (error: %v):\n%s", page, shown, command, err, out)
+		return errors.Join(fmt.Errorf("%s shows:\n%s\n%s printed:\n%s", page, shown, command, out), err)
 	}
+	return nil
 }
 
 func TestGradingExample(t *testing.T) {

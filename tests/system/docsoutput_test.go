@@ -40,6 +40,16 @@ func printed(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
+// unchecked runs a program, and only logs its failure.
+func unchecked(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) == 0 {
+		ts.Fatalf("usage: unchecked PROGRAM ARGUMENT…")
+	}
+	if err := ts.Exec(args[0], args[1:]...); err != nil {
+		ts.Logf("%v", err)
+	}
+}
+
 // outputLines returns the lines of text that are not blank, trimmed and with one space between words.
 func outputLines(text string) (lines []string) {
 	for line := range strings.Lines(text) {
@@ -106,23 +116,28 @@ func TestShownOutputIsCompared(t *testing.T) {
 }
 
 func TestPageWithWrongOutputFails(t *testing.T) {
-	program := kvctl(t)
 	for shown, wantFailure := range map[string]bool{"…linearizable…": false, "it's $WRONG # output": true} {
-		script := consoleScript(t, "page.md", "```console\n$ kvctl explain strong\n…\n"+shown+"\n…\n```\n")
-		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, "page.txt"), []byte(strings.Join(script, "\n")), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		run := &recordedRun{T: t}
-		testscript.RunT(run, testscript.Params{Dir: dir, Cmds: scriptCommands, Setup: func(env *testscript.Env) error {
-			env.Setenv("PATH", filepath.Dir(program))
-			env.Setenv(coverDir, os.Getenv(coverDir))
-			return nil
-		}})
+		run := runBlock(t, "$ kvctl explain strong\n…\n"+shown+"\n…\n", asShown)
 		if run.failed != wantFailure || wantFailure && !strings.Contains(run.log, "the page shows:\n…\n"+shown) {
 			t.Errorf("a page that shows %q failed: %v\n%s", shown, run.failed, run.log)
 		}
 	}
+}
+
+// runBlock runs a console block that needs no cluster.
+func runBlock(t *testing.T, block string, adapt func(example) example) *recordedRun {
+	program, dir := kvctl(t), t.TempDir()
+	script := consoleScript(t, "page.md", "```console\n"+block+"```\n", adapt)
+	if err := os.WriteFile(filepath.Join(dir, "page.txt"), []byte(strings.Join(script, "\n")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	run := &recordedRun{T: t}
+	testscript.RunT(run, testscript.Params{Dir: dir, Cmds: scriptCommands, Setup: func(env *testscript.Env) error {
+		env.Setenv("PATH", filepath.Dir(program))
+		env.Setenv(coverDir, os.Getenv(coverDir))
+		return nil
+	}})
+	return run
 }
 
 // recordedRun is a testscript.T that records the failure of a script instead of failing the test.

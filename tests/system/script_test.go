@@ -64,7 +64,7 @@ func runScripts(t *testing.T, dir string) {
 
 // scriptCommands are available to scripts in addition to the commands of testscript.
 var scriptCommands = map[string]func(*testscript.TestScript, bool, []string){
-	"exits": exits, "printed": printed, "addresses": addresses, "closed": closedAddress, "damage": damage,
+	"exits": exits, "printed": printed, "unchecked": unchecked, "addresses": addresses, "closed": closedAddress, "damage": damage,
 }
 
 // addresses sets each variable to a free local address.
