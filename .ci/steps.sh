@@ -39,9 +39,6 @@ compiler_gc=400
 
 build() { GOGC=$compiler_gc go build ./...; }
 
-# The race detector checks the first tier of these packages on every push, and the rest in .ci/soak.
-race_packages=(./store/... ./client/... ./membership ./internal/server/{node/internal/...,rpc} ./internal/feed ./internal/protocol/multiplex ./internal/security/auth ./internal/sys/netdial)
-
 # step NAME COMMAND… runs a command, and records its result and its time.
 step() {
 	local name=$1 began=$SECONDS result=ok
@@ -87,7 +84,8 @@ finish() {
 }
 
 # run_tests ARGS… runs go test in the workspace. It prints a line for each package, and keeps the output
-# of failed tests for finish. The tests themselves are outside the workspace, because they build other modules.
+# of failed tests for finish. It also fails if all tests are skipped, or none is selected. The tests themselves are
+# outside the workspace, because they build other modules.
 run_tests() {
 	local log=$out/test.log status
 	GOGC=$compiler_gc in_workspace go test -exec 'env -u GOGC GOWORK=off' -v -count=1 -vet=off -timeout 40m "$@" 2>&1 |
@@ -96,6 +94,7 @@ run_tests() {
 	[ "$status" -eq 0 ] || { hung_tests "$log"; failures "$log"; } >>"$out/failures"
 	grep -aE '^ *--- (PASS|FAIL|SKIP)' "$log" >>"$out/results"
 	echo "tests: $(count_results "$log")"
+	grep -aq '^--- PASS' "$log" || { echo "no test has passed"; return 1; }
 	return "$status"
 }
 
@@ -144,17 +143,8 @@ check_proto() (
 	if npm install --silent --no-save --prefix "$out/buf" "@bufbuild/buf@${version#v}"; then
 		export BUF=$out/buf/node_modules/.bin/buf
 	fi
-	go -C tools run ./compat proto "$@"
+	go -C tools run ./compat proto
 )
-
-# check_compatibility [newest] compares the working tree with each release, or only with the newest.
-check_compatibility() {
-	buffered_step "compatibility: commands and flags" go -C tools run ./compat commands "$@"
-	buffered_step "compatibility: Go API" go -C tools run ./compat api "$@"
-	buffered_step "compatibility: RPCs" check_proto "$@"
-	buffered_step "compatibility: HTTP routes" go -C tools run ./compat routes "$@"
-	buffered_step "compatibility: stored rows" go -C tools run ./compat rows "$@"
-}
 
 # missing_packages prints the Debian packages that the checks need and this machine lacks.
 missing_packages() {

@@ -63,7 +63,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          fetch-depth: 0 # the compatibility checks build the releases from the history
+          fetch-depth: 0 # the compatibility checks take releases from the history, and fail without it
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
