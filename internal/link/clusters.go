@@ -17,17 +17,23 @@ import (
 // process without a cluster is admitted, because it holds no data. Its connections end when it
 // joins a cluster, and both ends compare again.
 
-// OtherCluster describes a process of another cluster with which a connection was refused.
-type OtherCluster struct {
+// Outsider describes a process of another cluster, or of an older release, with which a connection was refused.
+type Outsider struct {
 	Node   string // the name of the process in its own cluster
 	Addr   string // where it listens, or ""
 	Called bool   // it dialled this node; otherwise this node dialled it
+	Older  bool   // it belongs to this cluster, and runs an older release: see SetStrict
 }
 
 // Err returns what is wrong and what an operator can do. self is the name of the node that refused
 // the connection.
-func (o OtherCluster) Err(self string) *store.Error {
+func (o Outsider) Err(self string) *store.Error {
 	e := &store.Error{Code: store.Denied, Op: "connect", Node: self}
+	if o.Older {
+		e.Msg = fmt.Sprintf("node %s at %s runs an older release, which cannot take part in a cluster of version 7", o.Node, o.Addr)
+		e.Try = fmt.Sprintf("stop %s, and start it with this release on the same data directory", o.Node)
+		return e
+	}
 	if o.Called {
 		e.Msg = fmt.Sprintf("node %s at %s belongs to another cluster and expects a member %s here", o.Node, o.Addr, self)
 		e.Try = fmt.Sprintf("if %s is a member of that cluster, stop it, check that its data directory is mounted, and start it again", self)
@@ -50,16 +56,15 @@ var errOtherCluster = errors.New("link: the node belongs to another cluster")
 // maxKnown limits the names in a table from which any may be dropped.
 const maxKnown = 1024
 
-// outsider is what an endpoint remembers of a process of another cluster.
+// outsider is what an endpoint remembers of a process that it has refused.
 type outsider struct {
-	presence
-	called bool
-	last   time.Time // when a connection with it was refused last
+	Outsider
+	run  uint64
+	last time.Time // when a connection with it was refused last
 }
 
 // checkCluster returns a clusterError if the process belongs to another cluster than this one.
-// called reports whether that process has dialed. Introduction.OtherCluster is called for the first
-// refusal of a process.
+// called reports whether that process has dialed.
 func (e *Endpoint) checkCluster(name string, who presence, called bool) error {
 	e.mu.Lock()
 	own := e.own.cluster
@@ -70,37 +75,44 @@ func (e *Endpoint) checkCluster(name string, who presence, called bool) error {
 		e.mu.Unlock()
 		return nil
 	}
-	known, met := e.outsiders[name]
+	e.mu.Unlock()
+	return clusterError{e.refuse(Outsider{Node: name, Addr: who.addr, Called: called}, who.Run)}
+}
+
+// refuse records that a process is refused, and returns the error for it. It calls Introduction.Outsider for the
+// first refusal of a process.
+func (e *Endpoint) refuse(o Outsider, run uint64) *store.Error {
+	e.mu.Lock()
+	known, met := e.outsiders[o.Node]
 	if !met && len(e.outsiders) >= maxKnown {
 		for other := range e.outsiders {
 			delete(e.outsiders, other)
 			break
 		}
 	}
-	e.outsiders[name] = outsider{presence: who, called: called, last: time.Now()}
-	report := e.otherCluster
+	e.outsiders[o.Node] = outsider{o, run, time.Now()}
+	report := e.onOutsider
 	e.mu.Unlock()
-	other := OtherCluster{Node: name, Addr: who.addr, Called: called}
-	if report != nil && (!met || known.Run != who.Run) {
-		report(other)
+	if report != nil && (!met || known.run != run) {
+		report(o)
 	}
-	return clusterError{other.Err(e.name)}
+	return o.Err(e.name)
 }
 
-// outsiderMemory is how long OtherClusters lists a process after it was refused.
+// outsiderMemory is how long Outsiders lists a process after it was refused.
 const outsiderMemory = time.Minute
 
-// OtherClusters returns the processes of other clusters that were refused within the last minute,
+// Outsiders returns the processes that were refused within the last minute,
 // in the order of their names.
-func (e *Endpoint) OtherClusters() []OtherCluster {
+func (e *Endpoint) Outsiders() []Outsider {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	var list []OtherCluster
-	for name, o := range e.outsiders {
+	var list []Outsider
+	for _, o := range e.outsiders {
 		if time.Since(o.last) < outsiderMemory {
-			list = append(list, OtherCluster{Node: name, Addr: o.addr, Called: o.called})
+			list = append(list, o.Outsider)
 		}
 	}
-	slices.SortFunc(list, func(a, b OtherCluster) int { return strings.Compare(a.Node, b.Node) })
+	slices.SortFunc(list, func(a, b Outsider) int { return strings.Compare(a.Node, b.Node) })
 	return list
 }

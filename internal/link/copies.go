@@ -188,7 +188,7 @@ func (e *Endpoint) answerAsking(node string, who presence, askHistory func() (hi
 }
 
 // obey expels this process if err is a peer's verdict against it. It ignores a peer that is stale itself, so that
-// a copy of a cluster cannot stop the original. peer is the zero value if an earlier release has not sent it.
+// a copy of a cluster cannot stop the original. peer is the zero value if it is not known.
 //
 // A duplicate keeps running if another peer has admitted it. That peer fences the other process, so both would exit.
 func (e *Endpoint) obey(err error, peer presence) {

@@ -2,8 +2,6 @@ package link
 
 import (
 	"errors"
-	"io"
-	"net"
 	"sync"
 	"testing"
 	"time"
@@ -174,35 +172,4 @@ func TestOnlyANodeThatHasCheckedADirectoryAcceptsIt(t *testing.T) {
 			}
 		}
 	})
-}
-
-// An earlier release sends back the question which start it follows.
-func TestEarlierReleaseSaysNothingOfItsDirectory(t *testing.T) {
-	s := listen(t, func(*Config) {})
-	for _, e := range s.nodes {
-		s.introduce(e, 10)
-	}
-	s.connect(t, "n3", "n1", Raft)
-	s.nodes["n3"].Kill()
-	raw, err := net.Dial("tcp", s.nodes["n1"].Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer raw.Close()
-	who := presence{Incarnation: Incarnation{11, 77}, cluster: clusterNumber("c"), addr: "127.0.0.1:1"}
-	_, _ = raw.Write(append(preface{from: "n3", to: "n1", kind: Raft}.encode(), who.encode()...))
-	_ = raw.SetReadDeadline(time.Now().Add(patience))
-	for answer := make([]byte, 1); ; {
-		if _, err := io.ReadFull(raw, answer); err != nil {
-			t.Fatal(err)
-		}
-		if answer[0] == welcome {
-			return
-		}
-		question := make([]byte, proofLen)
-		if _, err := io.ReadFull(raw, question); err != nil || answer[0] != prove {
-			t.Fatalf("answered %x, %v", answer, err)
-		}
-		_, _ = raw.Write(question)
-	}
 }

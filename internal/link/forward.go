@@ -104,10 +104,6 @@ func (s *sockets) dialFor(ctx context.Context, client net.Addr, node string) (ne
 		_ = sock.Close()
 		return nil, errOtherCluster
 	}
-	if !with.adopted { // an earlier release has answered as it answers a probe, and will see the address of this node
-		_ = sock.Close()
-		return s.dialer.Connect(ctx, sock.RemoteAddr().String())
-	}
 	if secure, ok := sock.(*tls.Conn); ok {
 		return secure.NetConn(), nil
 	}

@@ -114,12 +114,12 @@ func TestOnlyNodesCanNameAForwardedClient(t *testing.T) {
 			if c.atGossip {
 				address = s.nodes["n2"].GossipAddr()
 			}
-			sock, with, err := s.nodes["n1"].world.(*sockets).call(t.Context(), address, preface{from: "n1", to: "n2", kind: Asking, client: c.client})
+			sock, _, err := s.nodes["n1"].world.(*sockets).call(t.Context(), address, preface{from: "n1", to: "n2", kind: Asking, client: c.client})
 			if err == nil {
 				defer sock.Close()
 			}
-			if with.adopted != c.adopted {
-				t.Fatalf("adopted is %v, with the error %v", with.adopted, err)
+			if (err == nil) != c.adopted {
+				t.Fatalf("the seed got the error %v", err)
 			}
 			if !c.adopted {
 				return
@@ -134,39 +134,6 @@ func TestOnlyNodesCanNameAForwardedClient(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestForwardsToAnEarlierRelease(t *testing.T) {
-	earlier, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer earlier.Close()
-	accept := func() net.Conn {
-		c, err := earlier.Accept()
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = c.Close() })
-		return c
-	}
-	s := listen(t, func(cfg *Config) {
-		cfg.Resolve = func(string) (string, string, bool) { return earlier.Addr().String(), "", true }
-	})
-	here, err := net.Dial("tcp", s.nodes["n1"].Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer here.Close()
-	send(t, here, "\xd2\x02n2PRI")
-
-	probe := accept()
-	expect(t, probe, string(preface{from: "n1", to: "n2", kind: Asking}.encode()))
-	if who, err := readPresence(probe); err != nil || who.cluster != 0 || who.Run != 0 {
-		t.Fatalf("an earlier release would take %+v for a process: %v", who, err)
-	}
-	send(t, probe, string(append([]byte{welcome}, presence{}.encode()...)))
-	expect(t, accept(), "PRI")
 }
 
 func TestRelayClosesBothEnds(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 const (
 	welcome  = 1 // the acceptor's presence follows
 	refused  = 2 // the presence of the process of that name that stays follows
-	prove    = 3 // a question of eight bytes follows: see history.answer
+	prove    = 3 // a question of eight bytes follows: see history.answer and checkRelease
 	stranger = 4 // the acceptor's presence follows: it belongs to another cluster
 	outdated = 5 // a date that the caller's directory lacks follows, and then the acceptor's presence and history
 	adopted  = 6 // the acceptor's presence follows, and then the socket belongs to a forwarded client: see adopt
@@ -42,6 +42,9 @@ func (s *sockets) admitDialed(ctx context.Context, sock net.Conn, p preface, wit
 		}
 	}
 	if err := s.endpoint.admit(p.to, with, false); err != nil {
+		return nil, err
+	}
+	if err := s.awaitStrict(ctx, p.to, with); err != nil {
 		return nil, err
 	}
 	c, err := s.wrap(sock, p.to, p.kind)
@@ -87,10 +90,11 @@ func (s *sockets) sendPreface(ctx context.Context, raw net.Conn, p preface, secu
 	} else if p.kind == Asking {
 		own = s.endpoint.question(p.seeks)
 	}
+	p.strict = s.endpoint.isStrict()
 	if _, err := sock.Write(append(p.encode(), own.encode()...)); err != nil {
 		return nil, presence{}, err
 	}
-	with, err := s.readAnswer(sock, p.to, own)
+	with, err := s.readAnswer(sock, p, own)
 	if errors.Is(err, errOtherCluster) {
 		err = cmp.Or(s.endpoint.checkCluster(p.to, with, false), err)
 	}
@@ -102,24 +106,20 @@ func (s *sockets) sendPreface(ctx context.Context, raw net.Conn, p preface, secu
 }
 
 // readAnswer reads the answer to a preface.
-func (s *sockets) readAnswer(sock net.Conn, peer string, own presence) (presence, error) {
+func (s *sockets) readAnswer(sock net.Conn, p preface, own presence) (presence, error) {
 	var proof [1 + proofLen]byte
-	examined := false
+	examined, older, strict := false, !p.strict, false
 	for {
 		if _, err := io.ReadFull(sock, proof[:1]); err != nil {
 			return presence{}, err
 		}
 		switch proof[0] {
-		case welcome:
-			with, err := readPresence(sock)
-			with.examined = examined
-			return with, err
-		case adopted:
-			if !strings.HasPrefix(own.addr, clientPrefix) {
+		case welcome, adopted:
+			if (proof[0] == adopted) != (p.client != "") {
 				return presence{}, errPreface
 			}
 			with, err := readPresence(sock)
-			with.adopted = true
+			with.examined, with.older, with.strict = examined, older, strict
 			return with, err
 		case refused:
 			kept, err := readPresence(sock)
@@ -127,25 +127,30 @@ func (s *sockets) readAnswer(sock net.Conn, peer string, own presence) (presence
 				return presence{}, err
 			}
 			t := DuplicateNode{Node: s.cfg.Node, Kept: kept.Incarnation, KeptAddr: kept.addr, Refused: own.Incarnation, RefusedAddr: own.addr}
-			why := refusal{t, peer}
+			why := refusal{t, p.to}
 			s.endpoint.obey(why, presence{})
 			return presence{}, why
 		case outdated:
 			if _, err := io.ReadFull(sock, proof[1:]); err != nil {
 				return presence{}, err
 			}
-			why := copyError{s.cfg.Node, Rejection{Lacks: binary.BigEndian.Uint64(proof[1:]), By: peer}}
+			why := copyError{s.cfg.Node, Rejection{Lacks: binary.BigEndian.Uint64(proof[1:]), By: p.to}}
 			s.endpoint.obey(why, readRejecter(sock))
 			return presence{}, why
 		case stranger:
 			with, err := readPresence(sock)
 			return with, cmp.Or(err, errOtherCluster)
 		case prove:
-			examined = true
 			if _, err := io.ReadFull(sock, proof[1:]); err != nil {
 				return presence{}, err
 			}
-			if _, err := sock.Write(own.answer(string(proof[1:]))); err != nil {
+			question, answer := string(proof[1:]), []byte(releaseAnswer)
+			if question == releaseQuestion || question == strictQuestion {
+				older, strict = false, question == strictQuestion
+			} else {
+				examined, answer = true, own.answer(question)
+			}
+			if _, err := sock.Write(answer); err != nil {
 				return presence{}, err
 			}
 		default:
@@ -254,7 +259,7 @@ func (s *sockets) identify(ctx context.Context, raw net.Conn, public bool, stopT
 	if client, ok := strings.CutPrefix(who.addr, clientPrefix); ok && public && p.kind == Asking {
 		return s.adopt(raw, sock, p.from, client)
 	}
-	return s.receiveNode(sock, p, who)
+	return s.receiveNode(ctx, sock, p, who)
 }
 
 // client returns a caller from outside the cluster. head was already read from sock.
@@ -262,7 +267,7 @@ func (s *sockets) client(sock net.Conn, head []byte) admittedCaller {
 	return admittedCaller{conn: &wire{Conn: &reread{sock, head}, owner: s.endpoint, remote: s.guest(sock), kind: RPC}, kind: RPC}
 }
 
-// readNode checks that the caller is the node of its preface, and returns its presence.
+// readNode checks that the caller is the node of its preface and runs a suitable release, and returns its presence.
 func (s *sockets) readNode(ctx context.Context, sock net.Conn, p preface) (presence, error) {
 	err := s.judge(ctx, sock, p)
 	if err == nil && p.kind != Asking {
@@ -271,11 +276,15 @@ func (s *sockets) readNode(ctx context.Context, sock net.Conn, p preface) (prese
 	if err != nil {
 		return presence{}, err
 	}
-	return readPresence(sock)
+	who, err := readPresence(sock)
+	if err != nil {
+		return presence{}, err
+	}
+	return s.checkRelease(sock, p, who)
 }
 
 // receiveNode admits another node or answers its question.
-func (s *sockets) receiveNode(sock net.Conn, p preface, who presence) (_ admittedCaller, err error) {
+func (s *sockets) receiveNode(ctx context.Context, sock net.Conn, p preface, who presence) (_ admittedCaller, err error) {
 	own := s.endpoint.presence()
 	who.told = own.cluster
 	if p.kind != Asking && s.endpoint.isNewProcess(p.from, who) {
@@ -301,11 +310,16 @@ func (s *sockets) receiveNode(sock net.Conn, p preface, who presence) (_ admitte
 	if err != nil {
 		return admittedCaller{}, err
 	}
-	if p.kind != Asking {
+	if p.kind == Asking {
+		s.noteStrict(p.from, who)
+	} else {
+		if err := s.awaitStrict(ctx, p.from, who); err != nil {
+			return admittedCaller{}, err
+		}
 		s.plain.met(p.from, !isSecure(sock))
 	}
 	answer := append([]byte{welcome}, own.encode()...)
-	if p.kind == Asking { // an earlier release does not read the rest
+	if p.kind == Asking {
 		answer = append([]byte{welcome}, own.encodeWithHistory()...)
 	}
 	if _, err := sock.Write(answer); err != nil {

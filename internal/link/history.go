@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// These questions follow the byte prove, and ask a process for its history. An
-// earlier release that does not know a question returns it.
+// These questions follow the byte prove, and ask a process for its history.
 const (
 	followsQuestion = "follows?" // the answer is history.follows
 	gapsQuestion    = "gaps????" // the answer is the number of gaps, and both ends of each
 )
 
-// answer returns the answer to a question. Each number has eight bytes.
+// answer returns the answer to a question. Each number has eight bytes. An unknown question, perhaps of a later
+// release, is returned as it is.
 func (h history) answer(question string) []byte {
 	switch question {
 	case followsQuestion:
@@ -48,21 +48,16 @@ func readRejecter(r io.Reader) presence {
 	return p
 }
 
-// readHistory reads the answers to both questions. An earlier release gives fewer, or returns the questions.
-func readHistory(r io.Reader) (h history, err error) {
-	number := func(question string) (uint64, error) {
-		var answer [proofLen]byte
-		if _, err := io.ReadFull(r, answer[:]); err != nil || string(answer[:]) == question {
-			return 0, err
-		}
-		return binary.BigEndian.Uint64(answer[:]), nil
+// readHistory reads the answers to both questions.
+func readHistory(r io.Reader) (history, error) {
+	var head [2 * proofLen]byte
+	if _, err := io.ReadFull(r, head[:]); err != nil {
+		return history{}, err
 	}
-	if h.follows, err = number(followsQuestion); err != nil {
-		return h, err
-	}
-	count, err := number(gapsQuestion)
-	if err != nil || count == 0 {
-		return h, err
+	h := history{follows: binary.BigEndian.Uint64(head[:])}
+	count := binary.BigEndian.Uint64(head[proofLen:])
+	if count == 0 {
+		return h, nil
 	}
 	if count > MaxGaps {
 		return h, fmt.Errorf("%w: %d gaps, the limit is %d", errPreface, count, MaxGaps)
@@ -92,9 +87,5 @@ func (s *sockets) history(ctx context.Context, node, address string, run uint64)
 		return history{}, errors.New("link: another process now responds for the node")
 	}
 	_ = sock.SetReadDeadline(time.Now().Add(greetTimeout))
-	h, err := readHistory(sock)
-	if errors.Is(err, io.EOF) { // an earlier release says no more
-		err = nil
-	}
-	return h, err
+	return readHistory(sock)
 }

@@ -24,9 +24,9 @@ type Introduction struct {
 	// DuplicateNode is called when one of two processes of a node was refused. It may be nil and
 	// must not wait.
 	DuplicateNode func(DuplicateNode)
-	// OtherCluster is called once for each process of another cluster, when a connection with it is
-	// refused. It may be nil and must not wait.
-	OtherCluster func(OtherCluster)
+	// Outsider is called once for each process of another cluster or an older release, when a connection
+	// with it is refused. It may be nil and must not wait.
+	Outsider func(Outsider)
 }
 
 // Recall sets the processes that an earlier process of this node has met, as Remember has stored
@@ -52,7 +52,7 @@ func (e *Endpoint) Prepare(i Introduction) {
 }
 
 // Ask contacts a node without being admitted by it. A node that would not admit the process expels it.
-// A node that has admitted it stores the date of SetDate. Earlier releases may do neither.
+// A node that has admitted it stores the date of SetDate.
 func (e *Endpoint) Ask(ctx context.Context, node string) error {
 	ctx, cancel := e.life.join(ctx)
 	defer cancel()
@@ -114,7 +114,7 @@ func (e *Endpoint) Introduce(i Introduction) {
 	e.mu.Lock()
 	e.own.cluster, e.own.Start = clusterNumber(i.Cluster), i.Start
 	e.own.history = history{i.Follows, i.Gaps}
-	e.duplicateNode, e.otherCluster, e.remember = i.DuplicateNode, i.OtherCluster, i.Remember
+	e.duplicateNode, e.onOutsider, e.remember = i.DuplicateNode, i.Outsider, i.Remember
 	for c, with := range e.open {
 		if with.outdated(e.own.cluster) {
 			outdated = append(outdated, c)

@@ -167,6 +167,8 @@ type Endpoint struct {
 	introduced chan struct{} // closed by Introduce
 	expelled   chan struct{} // closed by Expel
 	contested  chan struct{} // see Contested
+	strict     chan struct{} // closed by SetStrict
+	strictPeer chan struct{} // see StrictPeer
 
 	mu            sync.Mutex
 	over          bool
@@ -177,8 +179,8 @@ type Endpoint struct {
 	duplicateNode func(DuplicateNode)
 	why           error // of its expulsion
 
-	outsiders    map[string]outsider // by name: processes of other clusters that were refused
-	otherCluster func(OtherCluster)
+	outsiders  map[string]outsider // by name: processes that were refused
+	onOutsider func(Outsider)
 
 	nodes     map[string]*nodeState // by name
 	remember  func(name string, run Run) error
@@ -214,7 +216,7 @@ func newEndpoint(name string, rules *Rules, l line) *Endpoint {
 		outsiders: map[string]outsider{}, nodes: map[string]*nodeState{},
 
 		prepared: make(chan struct{}), introduced: make(chan struct{}), expelled: make(chan struct{}),
-		contested: make(chan struct{}, 1),
+		contested: make(chan struct{}, 1), strict: make(chan struct{}), strictPeer: make(chan struct{}),
 	}
 	for k := Raft; k < Packet; k++ {
 		e.listeners[k] = newListener(name)
@@ -383,11 +385,11 @@ func (e *Endpoint) end(hard bool) {
 
 // register registers a connection with the process at its other end. It returns false if the caller
 // has to close the connection: the endpoint has ended, another process has replaced that one, or
-// this process has joined a cluster since it introduced itself.
+// this process has joined a cluster or become strict since it introduced itself.
 func (e *Endpoint) register(c ownedConn, with presence) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.over || e.hung.Load() || with.outdated(e.own.cluster) {
+	if e.over || e.hung.Load() || with.outdated(e.own.cluster) || (with.older && e.isStrict()) {
 		return false
 	}
 	if s := e.nodes[c.RemoteAddr().String()]; s != nil && with.cluster != 0 && with.cluster == e.own.cluster {

@@ -30,7 +30,7 @@ func (s *sockets) send(to string, b []byte) error {
 	if err != nil {
 		return err
 	}
-	head := preface{from: s.cfg.Node, to: to, kind: Packet}.encode()
+	head := preface{from: s.cfg.Node, to: to, kind: Packet, strict: s.endpoint.isStrict()}.encode()
 	_, err = s.packets.WriteTo(append(head, b...), target)
 	return err
 }
@@ -62,7 +62,8 @@ func firstReachable(local net.IP, addrs []string) (*net.UDPAddr, error) {
 	return nil, fmt.Errorf("gossip is bound to %s, and cannot send to another address family: %s", local, strings.Join(addrs, ", "))
 }
 
-// receive receives packets until the socket is closed. It drops those that are not for this node.
+// receive receives packets until the socket is closed. It drops those that are not for this node. A strict
+// endpoint also drops those of endpoints that are not strict.
 func (s *sockets) receive() {
 	buf := make([]byte, prefaceMax+MaxPacket)
 	for {
@@ -73,22 +74,22 @@ func (s *sockets) receive() {
 		if err != nil {
 			continue // ICMP's answer to something sent before
 		}
-		from, data, ok := openPacket(buf[:n], s.cfg.Node)
-		if ok {
-			s.endpoint.receive(from, slices.Clone(data))
+		p, data, ok := openPacket(buf[:n], s.cfg.Node)
+		if ok && (p.strict || !s.endpoint.isStrict()) {
+			s.endpoint.receive(p.from, slices.Clone(data))
 		}
 	}
 }
 
-func openPacket(b []byte, to string) (from string, data []byte, ok bool) {
+func openPacket(b []byte, to string) (p preface, data []byte, ok bool) {
 	rest, ok := bytes.CutPrefix(b, []byte(magic))
 	if !ok {
-		return "", nil, false
+		return preface{}, nil, false
 	}
 	r := bytes.NewReader(rest)
 	p, err := readPreface(r)
 	if err != nil || p.kind != Packet || p.to != to {
-		return "", nil, false
+		return preface{}, nil, false
 	}
-	return p.from, rest[len(rest)-r.Len():], true
+	return p, rest[len(rest)-r.Len():], true
 }

@@ -14,7 +14,8 @@ import (
 const magic = "\xd1alk"
 
 const (
-	prefaceVersion = 2
+	prefaceVersion = 2 // nodes of 0.9.0 need this version
+	strictVersion  = 3 // of a strict caller; older releases refuse it
 	prefaceMax     = len(magic) + 2 + 2*(1+store.MaxName)
 )
 
@@ -23,6 +24,7 @@ const (
 type preface struct {
 	from, to string
 	kind     Kind
+	strict   bool   // see Endpoint.SetStrict
 	seeks    uint64 // see transport.ask; not encoded here
 	client   string // the IP:PORT of a client that the caller forwards; it is sent in the presence
 }
@@ -31,7 +33,11 @@ var errPreface = errors.New("link: not a preface")
 
 func (p preface) encode() []byte {
 	b := append(make([]byte, 0, prefaceMax), magic...)
-	b = append(b, prefaceVersion, byte(p.kind), byte(len(p.from)))
+	version := byte(prefaceVersion)
+	if p.strict {
+		version = strictVersion
+	}
+	b = append(b, version, byte(p.kind), byte(len(p.from)))
 	b = append(b, p.from...)
 	b = append(b, byte(len(p.to)))
 	return append(b, p.to...)
@@ -44,10 +50,10 @@ func readPreface(r io.Reader) (preface, error) {
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return preface{}, err
 	}
-	if head[0] != prefaceVersion {
-		return preface{}, fmt.Errorf("%w: version %d, this node speaks %d", errPreface, head[0], prefaceVersion)
+	if head[0] != prefaceVersion && head[0] != strictVersion {
+		return preface{}, fmt.Errorf("%w: version %d, this node speaks %d", errPreface, head[0], strictVersion)
 	}
-	p := preface{kind: Kind(head[1])}
+	p := preface{kind: Kind(head[1]), strict: head[0] == strictVersion}
 	if p.kind < Raft || p.kind > Asking {
 		return preface{}, fmt.Errorf("%w: %s is not known", errPreface, p.kind)
 	}

@@ -12,7 +12,7 @@ import (
 
 func TestPrefaceReadsBackAndNoByteMore(t *testing.T) {
 	long := strings.Repeat("n", store.MaxName)
-	for _, p := range []preface{{from: "n1", to: "n2", kind: Raft}, {from: long, to: long, kind: Packet}} {
+	for _, p := range []preface{{from: "n1", to: "n2", kind: Raft}, {from: long, to: long, kind: Packet, strict: true}} {
 		r := bytes.NewReader(append(p.encode()[len(magic):], "rest"...))
 		got, err := readPreface(r)
 		rest, _ := io.ReadAll(r)
@@ -60,8 +60,8 @@ func FuzzPreface(f *testing.F) {
 		if used := b[:len(b)-r.Len()]; !bytes.Equal(p.encode(), used) {
 			t.Errorf("%q was read as %+v, which is written %q", used, p, p.encode())
 		}
-		if from, data, ok := openPacket(b, p.to); ok && (from != p.from || len(data) != r.Len()) {
-			t.Errorf("the packet %q is from %q with %d bytes", b, from, len(data))
+		if got, data, ok := openPacket(b, p.to); ok && (got != p || len(data) != r.Len()) {
+			t.Errorf("the packet %q is from %q with %d bytes", b, got.from, len(data))
 		}
 	})
 }

@@ -24,7 +24,8 @@ type presence struct {
 
 	told     uint64 // the cluster that this process named to it; not sent
 	examined bool   // it has asked for the history of this process; not sent
-	adopted  bool   // it has taken over a forwarded client; not sent
+	older    bool   // it has not proved that it runs this release or a later one; not sent
+	strict   bool   // it refuses older releases; not sent
 	history         // of its directory; see history.go
 }
 

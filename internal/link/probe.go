@@ -87,7 +87,7 @@ func (e *Endpoint) Probe(ctx context.Context, node string, limit time.Duration, 
 const paddingSent, paddingAwaited = 9 << 10, 3 << 10
 
 // ProbeLarge reports whether a link that has passed Probe drops large packets. It sends padding after the greeting,
-// and waits until the other node closes the connection. Releases up to 0.6.0 do that at once, so they always pass.
+// and waits until the other node closes the connection.
 func (e *Endpoint) ProbeLarge(ctx context.Context, node string, limit time.Duration) (_ Broken, broken bool) {
 	s, ok := e.world.(*sockets)
 	if !ok {

@@ -74,7 +74,7 @@ const (
 
 // decide returns the verdict of a peer whose state is r. responds reports whether the incumbent is known to run.
 func (r Run) decide(who presence, responds bool) verdict {
-	earlier := who.Start != 0 && who.Start <= r.Written // needs no history, which the first release does not send
+	earlier := who.Start != 0 && who.Start <= r.Written // needs no history
 	switch {
 	case r.Run == who.Run:
 		return incumbent
@@ -96,7 +96,7 @@ func (p presence) asRun() Run {
 // Rejection records in a directory that a peer has found it stale. The zero value means that none has.
 type Rejection struct {
 	Lacks uint64 `json:"lacks,omitempty"`       // a date that the peer knows
-	By    string `json:"rejected_by,omitempty"` // the peer; earlier releases do not record it
+	By    string `json:"rejected_by,omitempty"` // the peer; older data directories lack it
 }
 
 // Witnesses returns the nodes that must accept a rejected directory before it runs again: the one that has

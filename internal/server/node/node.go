@@ -119,7 +119,7 @@ func (n *Node) openDirectory() (*engine.Engine, datadir.Identity, error) {
 	e, id, err := datadir.Open(engine.Config{
 		Dir: cfg.Data, FS: fs, MemTable: cfg.Storage.MemTable, Cache: cfg.Storage.Cache,
 		CheckCaches: cfg.Storage.CheckCaches,
-		OpenFiles: link.MaxFiles() / 16 * 3, // see link.NewClientBudget
+		OpenFiles:   link.MaxFiles() / 16 * 3, // see link.NewClientBudget
 		OnFull: func(err error) {
 			if cfg.Storage.FS == nil {
 				err = errors.Join(err, datadir.TrimLogs(cfg.Data))

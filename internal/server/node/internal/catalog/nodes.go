@@ -123,6 +123,11 @@ func (c *Catalog) SetState(ctx context.Context, seen uint64, state shard.State, 
 	return err
 }
 
+// ReadNodes is ReadKeyspaces for the nodes, including those that were removed.
+func ReadNodes(scan func(prefix string) ([]store.Item, error)) ([]shard.Node, error) {
+	return readRecords(scan, nodePrefix, decodeNode)
+}
+
 func decodeNode(b []byte) (shard.Node, error) {
 	r := new(logpb.CatalogNode)
 	if err := proto.Unmarshal(b, r); err != nil {

@@ -38,15 +38,19 @@ func (c *Catalog) Recovered(ctx context.Context, k shard.Keyspace, s uint32) err
 // ReadKeyspaces returns the keyspaces in a replica of the catalog that is not running. scan returns its items
 // with a prefix.
 func ReadKeyspaces(scan func(prefix string) ([]store.Item, error)) ([]shard.Keyspace, error) {
-	items, err := scan(keyspacePrefix)
+	return readRecords(scan, keyspacePrefix, decodeKeyspace)
+}
+
+func readRecords[R any](scan func(prefix string) ([]store.Item, error), prefix string, decode func([]byte) (R, error)) ([]R, error) {
+	items, err := scan(prefix)
 	if err != nil {
 		return nil, err
 	}
-	keyspaces := make([]shard.Keyspace, len(items))
+	records := make([]R, len(items))
 	for i, item := range items {
-		if keyspaces[i], err = decodeKeyspace(item.Values[0]); err != nil {
+		if records[i], err = decode(item.Values[0]); err != nil {
 			return nil, err
 		}
 	}
-	return keyspaces, nil
+	return records, nil
 }

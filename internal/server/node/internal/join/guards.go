@@ -29,7 +29,7 @@ func (m *Member) introduction() link.Introduction {
 			m.cfg.Logger.Warn("two processes of one node were met, and the later one is refused",
 				"node", t.Node, "kept", t.KeptAddr, "refused", t.RefusedAddr)
 		},
-		OtherCluster: m.reportOtherCluster,
+		Outsider: m.reportOutsider,
 	}
 }
 
@@ -60,6 +60,9 @@ func (m *Member) announceMember(ctx context.Context) error {
 	m.markSoleMember(met)
 	m.cfg.Endpoint.Recall(met)
 	m.cfg.Endpoint.Prepare(m.introduction())
+	if err := m.checkOlderPeers(ctx, met); err != nil {
+		return err
+	}
 	if err := m.awaitWitnesses(ctx, met); err != nil {
 		return err
 	}
@@ -223,20 +226,23 @@ func (m *Member) admitFirst(joiner shard.Node) error {
 	return nil
 }
 
-// reportOtherCluster logs that a process of another cluster was refused.
-func (m *Member) reportOtherCluster(other link.OtherCluster) {
+// reportOutsider logs that a process of another cluster or an older release was refused.
+func (m *Member) reportOutsider(other link.Outsider) {
 	why := other.Err(m.cfg.Node)
-	m.cfg.Logger.Warn("a connection with a node of another cluster is refused",
-		"node", m.cfg.Node, "peer", other.Node, "addr", other.Addr, "reason", why.Msg, "try", why.Try)
+	msg := "a connection with a node of another cluster is refused"
+	if other.Older {
+		msg = "a connection with a node of an older release is refused"
+	}
+	m.cfg.Logger.Warn(msg, "node", m.cfg.Node, "peer", other.Node, "addr", other.Addr, "reason", why.Msg, "try", why.Try)
 }
 
-// Warnings returns which nodes of other clusters were refused lately, and what to do.
+// Warnings returns which nodes of other clusters or older releases were refused lately, and what to do.
 func (m *Member) Warnings() []string {
 	var list []string
 	if m.cfg.Trial {
 		list = append(list, "runs with --trial")
 	}
-	for _, other := range m.cfg.Endpoint.OtherClusters() {
+	for _, other := range m.cfg.Endpoint.Outsiders() {
 		why := other.Err(m.cfg.Node)
 		list = append(list, why.Msg+"; "+why.Try)
 	}
@@ -249,7 +255,7 @@ func (m *Member) Misplaced(c *catalog.Catalog) bool {
 	if !m.id.Founder || m.cfg.NewCluster || c.Recorded() > 1 {
 		return false
 	}
-	return slices.ContainsFunc(m.cfg.Endpoint.OtherClusters(), func(other link.OtherCluster) bool { return other.Called })
+	return slices.ContainsFunc(m.cfg.Endpoint.Outsiders(), func(other link.Outsider) bool { return other.Called && !other.Older })
 }
 
 // refuseJoin returns the error for a node that wants to join a misplaced node.

@@ -1,6 +1,6 @@
 // Package join makes a node a member of a cluster, and keeps its record in the catalog current. It also
 // guards against the wrong data directory: an old copy, one of another cluster, or an empty one because a
-// disk is not mounted (guards.go). It records the steps of an upgrade in the directory (identity.go).
+// disk is not mounted (guards.go). It records the steps of an upgrade in the directory (version.go).
 package join
 
 import (
@@ -80,7 +80,7 @@ type Member struct {
 func New(cfg Config) *Member {
 	m := &Member{cfg: cfg, runs: datadir.OpenRuns(cfg.Engine), id: cfg.Identity, follows: cfg.Identity.Start}
 	m.id.BeginStart(cfg.Clock())
-	m.step.Store(uint32(m.id.Step()))
+	m.useStep(m.id.Step())
 	if m.id.Cluster == "" { // a member introduces itself in announceMember
 		cfg.Endpoint.Introduce(m.introduction())
 	}
@@ -164,7 +164,7 @@ func (m *Member) join(ctx context.Context) (*kvpb.GossipKeys, error) {
 			if err == nil {
 				m.learn(resp.Nodes)
 				m.id.Cluster, m.id.Epoch = resp.Cluster, resp.Epoch
-				m.id.RaiseStep(protocol.StepOf(resp))
+				m.id.RaiseStep(clusterversion.Step(resp.GetUpgradeStep()))
 				return resp.GetGossip(), m.announceMember(ctx)
 			}
 			if !store.AsError(err).Retryable() {
@@ -195,11 +195,21 @@ func (m *Member) askSeed(ctx context.Context, addr string) (*kvpb.JoinResponse, 
 		return nil, err
 	}
 	defer cc.Close()
-	resp, err := kvpb.NewAdminClient(cc).Join(ctx, &kvpb.JoinRequest{
-		Node: protocol.ToNode(m.Self()), Cluster: m.id.Cluster, Rights: true,
-		NewestFormat: kvpb.Format_FORMAT_NEW, NewestVersion: uint32(clusterversion.Newest),
+	seed := kvpb.NewAdminClient(cc)
+	// The status is checked first, because Join leaves a record in the cluster. Join explains other failures.
+	if s, err := seed.Status(ctx, &kvpb.StatusRequest{}); err == nil {
+		if err := m.checkSeed(addr, s.GetUpgradeStep()); err != nil {
+			return nil, err
+		}
+	}
+	resp, err := seed.Join(ctx, &kvpb.JoinRequest{
+		Node: protocol.ToNode(m.Self()), Cluster: m.id.Cluster, NewestVersion: uint32(clusterversion.Newest),
+		Rights: true, // nodes of 0.9.0 need this field
 	})
-	return resp, protocol.FromStatus(err)
+	if err != nil {
+		return nil, protocol.FromStatus(err)
+	}
+	return resp, m.checkSeed(addr, resp.GetUpgradeStep())
 }
 
 // Announce records the node and its addresses in the catalog, and again if another process has
@@ -268,9 +278,6 @@ func (m *Member) Admit(ctx context.Context, c *catalog.Catalog, r *kvpb.JoinRequ
 	if m.Misplaced(c) {
 		return nil, m.refuseJoin()
 	}
-	if c.HasUsers() && !r.GetRights() {
-		return nil, &store.Error{Code: store.Denied, Op: "join", Node: m.cfg.Node, Msg: "the cluster has users, and the joining node runs an earlier release, which does not enforce permissions", Try: "kvnode of a later release"}
-	}
 	joiner, err := protocol.FromNode(r.Node)
 	if err != nil {
 		return nil, err
@@ -292,7 +299,7 @@ func (m *Member) Admit(ctx context.Context, c *catalog.Catalog, r *kvpb.JoinRequ
 	m.cfg.Book.Learn([]shard.Node{joiner})
 	resp := &kvpb.JoinResponse{
 		Cluster: m.id.Cluster, Epoch: m.id.Incarnation().Epoch, Nodes: []*kvpb.Node{protocol.ToNode(m.Self())},
-		Format: protocol.ToFormat(step), UpgradeStep: uint32(step),
+		UpgradeStep: uint32(step),
 	}
 	for _, known := range c.Topology().Nodes {
 		if known.Name != m.cfg.Node && known.Name != joiner.Name {
