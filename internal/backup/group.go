@@ -113,7 +113,7 @@ func (g *Group) siblings(r *Reader) error {
 const (
 	restorePrefix, migrationPrefix = "restoring-", "migrating-"
 	stagingSuffix                  = len("-01234567")
-	StagedName                     = store.MaxName - len(migrationPrefix) - stagingSuffix // bytes of a keyspace's name that fit into a staging name
+	stagedName                     = store.MaxName - len(migrationPrefix) - stagingSuffix // bytes of a keyspace's name that fit into a staging name
 )
 
 // StagingName returns the name that a keyspace has while it is restored from a backup. The name ends
@@ -122,14 +122,14 @@ func StagingName(keyspace string) string { return stagingName(restorePrefix, key
 
 // MigrationName is like StagingName, for the copy that a migration fills. A checksum replaces the end of a long name.
 func MigrationName(keyspace string) string {
-	if len(keyspace) > StagedName {
-		keyspace = fmt.Sprintf("%.*s-%08x", StagedName-stagingSuffix, keyspace, crc32.Checksum([]byte(keyspace), castagnoli))
+	if len(keyspace) > stagedName {
+		keyspace = fmt.Sprintf("%.*s-%08x", stagedName-stagingSuffix, keyspace, crc32.Checksum([]byte(keyspace), castagnoli))
 	}
 	return stagingName(migrationPrefix, keyspace)
 }
 
 func stagingName(prefix, keyspace string) string {
-	short := []byte(keyspace)[:min(len(keyspace), StagedName)]
+	short := []byte(keyspace)[:min(len(keyspace), stagedName)]
 	return fmt.Sprintf("%s%s-%08x", prefix, short, crc32.Checksum(short, castagnoli))
 }
 

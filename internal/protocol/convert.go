@@ -34,7 +34,7 @@ var ops = map[store.Op]kvpb.Op{
 }
 
 // toOp returns the operation of a command or a step. newTTL says that it has a TTL, or keeps one, in a
-// way that earlier releases do not know. They would ignore that, so it gets an operation that they refuse.
+// way for which kv.proto has an operation of its own.
 func toOp(op store.Op, newTTL bool) kvpb.Op {
 	switch {
 	case newTTL && op == store.Put:

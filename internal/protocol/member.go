@@ -18,7 +18,7 @@ import (
 
 // An address does not identify a node: a node of another cluster, or another node of the same one, may
 // have taken it. So a call for a member is sent only over a connection on which that member has named
-// itself, in an answer to KV.Topology. The caller checks this, because nodes of earlier releases would not.
+// itself, in an answer to KV.Topology.
 
 // Member identifies a node of a cluster. An empty name or cluster matches every node or cluster.
 type Member struct {

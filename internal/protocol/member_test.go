@@ -18,7 +18,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// obedientNode serves every call, whomever it is meant for, as nodes of earlier releases do.
+// obedientNode serves every call, whomever it is meant for.
 type obedientNode struct {
 	kvpb.UnimplementedKVServer
 	kvpb.UnimplementedAdminServer

@@ -130,7 +130,7 @@ func TopologyDigest(t shard.Topology) uint64 {
 		if k.Mode == store.AP { // FromKeyspace ignores these for cp
 			add(0, orDefault(k.Policy), orDefault(k.W), orDefault(k.Durability))
 		}
-		if k.LeaderZone != "" { // otherwise the digest is that of earlier releases
+		if k.LeaderZone != "" { // clients of 0.9.0 compute the same digest
 			add(0, k.LeaderZone)
 		}
 		if k.Quota != 0 {

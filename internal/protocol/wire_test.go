@@ -170,15 +170,7 @@ func unchanged(t *rapid.T, got, want any, err error) {
 	}
 }
 
-// Earlier releases know the operations up to OP_CLOSE_SESSION, and ignore fields that they do not know.
-func TestEarlierReleasesRefuseNewUsesOfTTLs(t *testing.T) {
-	for _, s := range []store.Step{{Op: store.Put, KeepTTL: true}, {Op: store.Put, TTL: 1}, {Op: store.Increment, KeepTTL: true}, {Op: store.Increment, TTL: 1}} {
-		r := ToCommand(store.Command{Op: s.Op, TTL: s.TTL, KeepTTL: s.KeepTTL, Txn: &store.Txn{Then: []store.Step{s}}})
-		released := s.Op == store.Put && !s.KeepTTL // as a command
-		if r.Txn.Then[0].Op <= kvpb.Op_OP_CLOSE_SESSION || (r.Op <= kvpb.Op_OP_CLOSE_SESSION) != released {
-			t.Errorf("%+v is sent as %v, and as the step %v", s, r.Op, r.Txn.Then[0].Op)
-		}
-	}
+func TestUnknownOperationIsInvalid(t *testing.T) {
 	if _, err := FromCommand(&kvpb.WriteRequest{Op: 99}); !errors.Is(err, store.Invalid) {
 		t.Errorf("an unknown operation: %v", err)
 	}

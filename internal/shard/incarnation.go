@@ -8,7 +8,7 @@ import (
 	"github.com/dialkv/dialkv/internal/text/format"
 )
 
-// FirstEpoch is the epoch of a cluster whose ID is random, and of clusters of earlier releases.
+// FirstEpoch is the epoch of a cluster whose ID is random, and of data directories that record none.
 const FirstEpoch = 1
 
 // Incarnation identifies a cluster from its first start to its end. The ID alone does not, because a

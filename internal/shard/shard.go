@@ -135,11 +135,11 @@ func (k *Keyspace) ReplicaSet(shard uint32) (set uint64) {
 
 // Topology is what one node knows of the cluster. It is immutable.
 type Topology struct {
-	Cluster   string                 // 32 hex digits
-	Epoch     uint64                 // see Incarnation
-	Revision  uint64                 // of the catalog; a larger one is newer
-	Node      string                 // whose view it is
-	Version   clusterversion.Version // 0 if the release of Node does not send it
+	Cluster   string // 32 hex digits
+	Epoch     uint64 // see Incarnation
+	Revision  uint64 // of the catalog; a larger one is newer
+	Node      string // whose view it is
+	Version   clusterversion.Version
 	Nodes     []Node
 	Keyspaces []Keyspace
 	Leaders   map[store.GroupID]string // cp, as far as Node knows

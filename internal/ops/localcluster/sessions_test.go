@@ -124,27 +124,6 @@ func TestGiveUpKeepsTheMarkWhileAnotherGroupIsDown(t *testing.T) {
 	})
 }
 
-func TestEarlierClientGetsNoReceiptWhileItsTokenHasRoom(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		s := &site{Memory: memory(t, 1), t: t}
-		create(t, s, &kvpb.CreateKeyspaceRequest{Name: "cache", Mode: "ap", Durability: "os", Groups: 20})
-		c := s.client()
-		session := c.NewSession()
-		putKeys(t, c.Keyspace("cache"), "k", 100, client.In(session))
-		tok := s.parse(session)
-		kv, err := s.KV("n1")
-		s.must(nil, err)
-		for _, renews := range []bool{false, true} {
-			r, err := kv.CompactSession(s.ctx(), &kvpb.SessionRequest{Cluster: tok.Cluster, Epoch: tok.Epoch, Entries: tok.All().Encode(), RenewsReceipts: renews})
-			s.must(nil, err)
-			added, err := token.DecodeDeps(r.GetAdd())
-			if s.must(nil, err); (len(added.Receipts) > 0) != renews {
-				t.Errorf("with renews_receipts %v, the session gets receipts for %v", renews, added.Receipts)
-			}
-		}
-	})
-}
-
 func TestOldStreamGivesANewSessionNoDroppedDependency(t *testing.T) {
 	linktest.Large(t)
 	for _, c := range []struct {

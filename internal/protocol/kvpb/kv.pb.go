@@ -44,7 +44,7 @@ const (
 	Op_OP_SET_TTL       Op = 12 // cp: replaces the TTL or lease of a key by ttl_ns, and keeps its value
 	Op_OP_REMOVE_TTL    Op = 13 // cp
 	// These mean OP_PUT and OP_INCREMENT. Use them with keep_ttl, and with ttl_ns in a step or an
-	// increment: nodes of earlier releases refuse them, where they would ignore these fields.
+	// increment.
 	Op_OP_PUT_WITH_TTL       Op = 14
 	Op_OP_INCREMENT_WITH_TTL Op = 15
 )
@@ -121,9 +121,9 @@ func (Op) EnumDescriptor() ([]byte, []int) {
 type Format int32
 
 const (
-	Format_FORMAT_UNSPECIFIED Format = 0 // the node is of an earlier release, which does not know the version
-	Format_FORMAT_OLD         Format = 1 // an earlier release can run on the data directory
-	Format_FORMAT_PREPARED    Format = 2 // earlier releases refuse the directory, and the node does not use the version yet
+	Format_FORMAT_UNSPECIFIED Format = 0 // the node runs an older release, which does not know the version
+	Format_FORMAT_OLD         Format = 1 // the previous release can run on the data directory
+	Format_FORMAT_PREPARED    Format = 2 // older releases refuse the directory, and the node does not use the version yet
 	Format_FORMAT_NEW         Format = 3 // the node uses the version
 )
 
@@ -179,7 +179,7 @@ const (
 	Compare_TARGET_CREATED     Compare_Target = 3
 	Compare_TARGET_CHANGED     Compare_Target = 4
 	Compare_TARGET_LEASE       Compare_Target = 5
-	Compare_TARGET_DELETED     Compare_Target = 6 // only with RELATION_LESS; it needs cluster version 3
+	Compare_TARGET_DELETED     Compare_Target = 6 // only with RELATION_LESS
 )
 
 // Enum value maps for Compare_Target.
@@ -421,16 +421,16 @@ type ReadRequest struct {
 	SessionWaitNs int64                  `protobuf:"varint,21,opt,name=session_wait_ns,json=sessionWaitNs,proto3" json:"session_wait_ns,omitempty"` // how long the node may wait for what the token names; 0: until the deadline
 	CountStep     uint32                 `protobuf:"varint,22,opt,name=count_step,json=countStep,proto3" json:"count_step,omitempty"`               // above 0: a count may end early, after at most so many keys, and set next
 	LastPage      bool                   `protobuf:"varint,23,opt,name=last_page,json=lastPage,proto3" json:"last_page,omitempty"`                  // a page with limit items has no next, and the node keeps no view for it
-	PageBytes     uint32                 `protobuf:"varint,24,opt,name=page_bytes,json=pageBytes,proto3" json:"page_bytes,omitempty"`               // above 0: a page ends early at about this size, and a larger get fails with TooLarge; earlier releases ignore it
-	Candidate     string                 `protobuf:"bytes,28,opt,name=candidate,proto3" json:"candidate,omitempty"`                                 // a key of the lock queue at prefix: the page may have only this key and the one ahead; earlier releases ignore it
+	PageBytes     uint32                 `protobuf:"varint,24,opt,name=page_bytes,json=pageBytes,proto3" json:"page_bytes,omitempty"`               // above 0: a page ends early at about this size
+	Candidate     string                 `protobuf:"bytes,28,opt,name=candidate,proto3" json:"candidate,omitempty"`                                 // a key of the lock queue at prefix: the page may have only this key and the one ahead
 	// Above 0: the client can ask another replica. A cp follower that would have to wait rejects the read at once if it
-	// has no leader, or lags by more than this. Releases up to 0.8.0 ignore it.
+	// has no leader, or lags by more than this.
 	MaxLagNs int64 `protobuf:"varint,29,opt,name=max_lag_ns,json=maxLagNs,proto3" json:"max_lag_ns,omitempty"`
 	// With page: read no items, but renew the view for a caller that has made progress (1) or has not (2), or release
-	// it (3). Releases up to 0.8.0 ignore it, and read the page.
+	// it (3).
 	Hold uint32 `protobuf:"varint,30,opt,name=hold,proto3" json:"hold,omitempty"`
 	// Of a first page: a random number that identifies the client. A replica that lacks room for views drops one of the
-	// client that holds the most. Releases up to 0.8.0 ignore it.
+	// client that holds the most.
 	Reader        uint64 `protobuf:"fixed64,31,opt,name=reader,proto3" json:"reader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1010,7 +1010,7 @@ type SessionRequest struct {
 	Epoch          uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Entries        []byte                 `protobuf:"bytes,3,opt,name=entries,proto3" json:"entries,omitempty"`                                      // for each group what was read or written, encoded as deps are
 	User           string                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`                                            // as of reads
-	RenewsReceipts bool                   `protobuf:"varint,5,opt,name=renews_receipts,json=renewsReceipts,proto3" json:"renews_receipts,omitempty"` // the client does so after a loss; clients up to 3a9e800e do not
+	RenewsReceipts bool                   `protobuf:"varint,5,opt,name=renews_receipts,json=renewsReceipts,proto3" json:"renews_receipts,omitempty"` // always true; nodes of 0.9.0 need this field
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1365,16 +1365,16 @@ type WriteRequest struct {
 	SessionWaitNs int64                  `protobuf:"varint,28,opt,name=session_wait_ns,json=sessionWaitNs,proto3" json:"session_wait_ns,omitempty"` // as of reads
 	Prefix        string                 `protobuf:"bytes,29,opt,name=prefix,proto3" json:"prefix,omitempty"`                                       // of OP_DELETE_PREFIX
 	KeepTtl       bool                   `protobuf:"varint,30,opt,name=keep_ttl,json=keepTtl,proto3" json:"keep_ttl,omitempty"`                     // cp: an existing key keeps its TTL or lease; ttl_ns is for a new key
-	Enqueue       bool                   `protobuf:"varint,31,opt,name=enqueue,proto3" json:"enqueue,omitempty"`                                    // cp, a put if absent: asks for queued and ahead; earlier releases ignore it
-	InheritExpiry bool                   `protobuf:"varint,32,opt,name=inherit_expiry,json=inheritExpiry,proto3" json:"inherit_expiry,omitempty"`   // ap, a put: keeps the expiry time of the key; earlier releases ignore it, and use ttl_ns
+	Enqueue       bool                   `protobuf:"varint,31,opt,name=enqueue,proto3" json:"enqueue,omitempty"`                                    // cp, a put if absent: asks for queued and ahead
+	InheritExpiry bool                   `protobuf:"varint,32,opt,name=inherit_expiry,json=inheritExpiry,proto3" json:"inherit_expiry,omitempty"`   // ap, a put: keeps the expiry time of the key
 	// Above 0: how long the node may take after the request has arrived. It takes longer while the replication of the
-	// write advances. On Many, the timeout of the request replaces the value. Earlier releases ignore it.
+	// write advances. On Many, the timeout of the request replaces the value.
 	WaitNs int64 `protobuf:"varint,33,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
 	// Front, with session_wait_ns: after SessionUnreachable, the client repeats the write with a smaller token. So the node
-	// does not try replicas that might leave the outcome unknown. Earlier releases ignore it.
+	// does not try replicas that might leave the outcome unknown.
 	SessionOptional bool `protobuf:"varint,34,opt,name=session_optional,json=sessionOptional,proto3" json:"session_optional,omitempty"`
 	// Above 0: the client can ask another replica. An ap replica whose disk needs longer than this for a sync rejects the
-	// write at once. Releases up to 0.8.0 ignore it.
+	// write at once.
 	MaxSyncNs     int64 `protobuf:"varint,35,opt,name=max_sync_ns,json=maxSyncNs,proto3" json:"max_sync_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3046,7 +3046,7 @@ type WatchResponse struct {
 	Since         string                 `protobuf:"bytes,10,opt,name=since,proto3" json:"since,omitempty"`                     // Front only, ap: for a watch that goes on behind this
 	Deps          []byte                 `protobuf:"bytes,11,opt,name=deps,proto3" json:"deps,omitempty"`                       // what the session must remember of other groups
 	AllDeps       bool                   `protobuf:"varint,12,opt,name=all_deps,json=allDeps,proto3" json:"all_deps,omitempty"` // deps replaces those of earlier changes; otherwise it adds to them
-	LagNs         int64                  `protobuf:"varint,13,opt,name=lag_ns,json=lagNs,proto3" json:"lag_ns,omitempty"`       // cp: how far the replica is behind its leader; 0 below 1 s, and from releases up to 0.8.0
+	LagNs         int64                  `protobuf:"varint,13,opt,name=lag_ns,json=lagNs,proto3" json:"lag_ns,omitempty"`       // cp: how far the replica is behind its leader; 0 below 1 s
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3985,7 +3985,7 @@ type TopologyRequest struct {
 	Keyspace string `protobuf:"bytes,1,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
 	// The digest of the nodes and keyspaces that the caller has, as the Go client computes it; 0 if it has none.
 	Known uint64 `protobuf:"fixed64,2,opt,name=known,proto3" json:"known,omitempty"`
-	// The node sends it back, which shows that the link carries large packets. Releases up to 0.7.0 ignore it.
+	// The node sends it back, which shows that the link carries large packets.
 	Padding       []byte `protobuf:"bytes,3,opt,name=padding,proto3" json:"padding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4054,10 +4054,10 @@ type TopologyResponse struct {
 	// The request's digest is that of the current nodes and keyspaces, so both are left out.
 	Unchanged      bool           `protobuf:"varint,8,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	Leaders        []*GroupLeader `protobuf:"bytes,9,rep,name=leaders,proto3" json:"leaders,omitempty"`                                       // only if unchanged
-	ClusterVersion uint32         `protobuf:"varint,10,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"` // at this revision; 0 from releases up to 0.3.0
-	// The groups whose replica on this node reaches no majority; releases up to 0.5.0 send none.
+	ClusterVersion uint32         `protobuf:"varint,10,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"` // at this revision
+	// The groups whose replica on this node reaches no majority.
 	NoMajority []*GroupRef `protobuf:"bytes,11,rep,name=no_majority,json=noMajority,proto3" json:"no_majority,omitempty"`
-	// The groups of this node whose replica does not serve; releases up to 0.5.0 send none.
+	// The groups of this node whose replica does not serve.
 	NotServing    []*GroupRef `protobuf:"bytes,12,rep,name=not_serving,json=notServing,proto3" json:"not_serving,omitempty"`
 	Padding       []byte      `protobuf:"bytes,13,opt,name=padding,proto3" json:"padding,omitempty"` // of the request
 	unknownFields protoimpl.UnknownFields
@@ -4382,23 +4382,22 @@ func (x *Node) GetDisk() uint64 {
 }
 
 type Keyspace struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Id         uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name       string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Mode       string                 `protobuf:"bytes,3,opt,name=mode,proto3" json:"mode,omitempty"`
-	Groups     uint32                 `protobuf:"varint,4,opt,name=groups,proto3" json:"groups,omitempty"`
-	Conflict   string                 `protobuf:"bytes,5,opt,name=conflict,proto3" json:"conflict,omitempty"`     // ap
-	W          string                 `protobuf:"bytes,6,opt,name=w,proto3" json:"w,omitempty"`                   // ap
-	Durability string                 `protobuf:"bytes,7,opt,name=durability,proto3" json:"durability,omitempty"` // ap
-	Placement  []*Group               `protobuf:"bytes,8,rep,name=placement,proto3" json:"placement,omitempty"`
-	LeaderZone string                 `protobuf:"bytes,9,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`   // cp: the zone that its leaders prefer, if any
-	QuotaBytes uint64                 `protobuf:"varint,10,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // 0: none
-	ReadOnly   bool                   `protobuf:"varint,11,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
-	OriginId   uint64                 `protobuf:"varint,12,opt,name=origin_id,json=originId,proto3" json:"origin_id,omitempty"` // its ID before the first migration, or 0
-	// Releases up to 0.6.0 send none of the following.
-	FormerIds     []uint64 `protobuf:"varint,13,rep,packed,name=former_ids,json=formerIds,proto3" json:"former_ids,omitempty"` // before its latest migrations
-	Copied        [][]byte `protobuf:"bytes,14,rep,name=copied,proto3" json:"copied,omitempty"`                                // by shard: the entry of the keys that the last migration has copied
-	WasCp         bool     `protobuf:"varint,15,opt,name=was_cp,json=wasCp,proto3" json:"was_cp,omitempty"`                    // before any of its migrations
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Mode          string                 `protobuf:"bytes,3,opt,name=mode,proto3" json:"mode,omitempty"`
+	Groups        uint32                 `protobuf:"varint,4,opt,name=groups,proto3" json:"groups,omitempty"`
+	Conflict      string                 `protobuf:"bytes,5,opt,name=conflict,proto3" json:"conflict,omitempty"`     // ap
+	W             string                 `protobuf:"bytes,6,opt,name=w,proto3" json:"w,omitempty"`                   // ap
+	Durability    string                 `protobuf:"bytes,7,opt,name=durability,proto3" json:"durability,omitempty"` // ap
+	Placement     []*Group               `protobuf:"bytes,8,rep,name=placement,proto3" json:"placement,omitempty"`
+	LeaderZone    string                 `protobuf:"bytes,9,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`   // cp: the zone that its leaders prefer, if any
+	QuotaBytes    uint64                 `protobuf:"varint,10,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // 0: none
+	ReadOnly      bool                   `protobuf:"varint,11,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	OriginId      uint64                 `protobuf:"varint,12,opt,name=origin_id,json=originId,proto3" json:"origin_id,omitempty"`           // its ID before the first migration, or 0
+	FormerIds     []uint64               `protobuf:"varint,13,rep,packed,name=former_ids,json=formerIds,proto3" json:"former_ids,omitempty"` // before its latest migrations
+	Copied        [][]byte               `protobuf:"bytes,14,rep,name=copied,proto3" json:"copied,omitempty"`                                // by shard: the entry of the keys that the last migration has copied
+	WasCp         bool                   `protobuf:"varint,15,opt,name=was_cp,json=wasCp,proto3" json:"was_cp,omitempty"`                    // before any of its migrations
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4619,7 +4618,7 @@ type CallRequest struct {
 	NotedNs int64  `protobuf:"varint,10,opt,name=noted_ns,json=notedNs,proto3" json:"noted_ns,omitempty"`
 	Trace   *Trace `protobuf:"bytes,11,opt,name=trace,proto3" json:"trace,omitempty"` // if somebody traces what it is made for
 	// In place of a message to a replica: the payload is a Holdings that names groups, and so is
-	// that of the answer. The call names no group, so a release without this field refuses it.
+	// that of the answer. The call names no group.
 	Holdings      bool `protobuf:"varint,12,opt,name=holdings,proto3" json:"holdings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4742,10 +4741,9 @@ func (x *CallRequest) GetHoldings() bool {
 // Holdings asks what the replicas of a node hold, or answers that. The answer leaves out groups
 // of which the node has no replica that serves.
 type Holdings struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Groups  []*Holding             `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
-	Commits *uint64                `protobuf:"varint,2,opt,name=commits,proto3,oneof" json:"commits,omitempty"` // only sent by earlier releases, which ask about groups if the answer lacks it
-	// In a question: also return the next two fields for these groups. A release without this field ignores it.
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Groups []*Holding             `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	// In a question: also return the next two fields for these groups.
 	Vouch         bool   `protobuf:"varint,3,opt,name=vouch,proto3" json:"vouch,omitempty"`
 	Recorded      []byte `protobuf:"bytes,4,opt,name=recorded,proto3" json:"recorded,omitempty"` // the entries that the node has recorded as dependencies
 	Settled       []byte `protobuf:"bytes,5,opt,name=settled,proto3" json:"settled,omitempty"`   // the entries for which nobody needs to wait
@@ -4788,13 +4786,6 @@ func (x *Holdings) GetGroups() []*Holding {
 		return x.Groups
 	}
 	return nil
-}
-
-func (x *Holdings) GetCommits() uint64 {
-	if x != nil && x.Commits != nil {
-		return *x.Commits
-	}
-	return 0
 }
 
 func (x *Holdings) GetVouch() bool {
@@ -4979,7 +4970,7 @@ type StreamFrame struct {
 	From          string `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`
 	To            string `protobuf:"bytes,5,opt,name=to,proto3" json:"to,omitempty"`
 	Payload       []byte `protobuf:"bytes,6,opt,name=payload,proto3" json:"payload,omitempty"`
-	ObeysLimits   bool   `protobuf:"varint,7,opt,name=obeys_limits,json=obeysLimits,proto3" json:"obeys_limits,omitempty"` // in the server's first frame: its replica obeys the limit in an Ack
+	ObeysLimits   bool   `protobuf:"varint,7,opt,name=obeys_limits,json=obeysLimits,proto3" json:"obeys_limits,omitempty"` // true in the server's first frame; nodes of 0.9.0 need this field
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5066,7 +5057,7 @@ func (x *StreamFrame) GetObeysLimits() bool {
 type StatusRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	GroupSizes bool                   `protobuf:"varint,1,opt,name=group_sizes,json=groupSizes,proto3" json:"group_sizes,omitempty"` // also estimate the sizes of the node's replicas, which may read the disk
-	// Unless it is 0, the response waits while this is the digest of the replicas with a quota. Releases up to 0.6.0 ignore it.
+	// Unless it is 0, the response waits while this is the digest of the replicas with a quota.
 	KnownSizes    uint64 `protobuf:"fixed64,2,opt,name=known_sizes,json=knownSizes,proto3" json:"known_sizes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5130,7 +5121,7 @@ type StatusResponse struct {
 	Self        *Node                  `protobuf:"bytes,10,opt,name=self,proto3" json:"self,omitempty"`
 	Draining    bool                   `protobuf:"varint,11,opt,name=draining,proto3" json:"draining,omitempty"`
 	Balancing   *Balancing             `protobuf:"bytes,30,opt,name=balancing,proto3" json:"balancing,omitempty"`                                                                                                // only from the leader of the catalog's group
-	Disk        *DiskSpace             `protobuf:"bytes,31,opt,name=disk,proto3" json:"disk,omitempty"`                                                                                                          // absent if the node cannot measure its disk, and from releases up to 0.3.0
+	Disk        *DiskSpace             `protobuf:"bytes,31,opt,name=disk,proto3" json:"disk,omitempty"`                                                                                                          // absent if the node cannot measure its disk
 	GroupSizes  map[string]uint64      `protobuf:"bytes,32,rep,name=group_sizes,json=groupSizes,proto3" json:"group_sizes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // bytes on disk, by group; only on request
 	Start       uint64                 `protobuf:"varint,12,opt,name=start,proto3" json:"start,omitempty"`                                                                                                       // of this process: larger at each start of the node
 	// Nodes to which its own client sends nothing for now, because they have failed it: the
@@ -5139,11 +5130,10 @@ type StatusResponse struct {
 	Served       bool     `protobuf:"varint,14,opt,name=served,proto3" json:"served,omitempty"`                                 // this process has been ready before
 	Encrypted    bool     `protobuf:"varint,15,opt,name=encrypted,proto3" json:"encrypted,omitempty"`                           // it has certificates
 	AcceptsPlain bool     `protobuf:"varint,16,opt,name=accepts_plain,json=acceptsPlain,proto3" json:"accepts_plain,omitempty"` // it has, and lets in nodes without them
-	Rights       bool     `protobuf:"varint,17,opt,name=rights,proto3" json:"rights,omitempty"`                                 // it knows users and their rights
+	Rights       bool     `protobuf:"varint,17,opt,name=rights,proto3" json:"rights,omitempty"`                                 // always true; nodes and clients of 0.9.0 need this field
 	Users        bool     `protobuf:"varint,19,opt,name=users,proto3" json:"users,omitempty"`                                   // the cluster has users, so rights apply
 	Catalog      uint64   `protobuf:"varint,20,opt,name=catalog,proto3" json:"catalog,omitempty"`                               // the revision of the catalog that it knows
 	GossipKeys   uint64   `protobuf:"varint,18,opt,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`       // the number of the gossip keys that it uses
-	Format       Format   `protobuf:"varint,21,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"`        // of its data directory, on the way to cluster version 2
 	// Of its data directory: 2v - 1 if it uses cluster version v, and 2v if it has also prepared v + 1.
 	UpgradeStep     uint32   `protobuf:"varint,22,opt,name=upgrade_step,json=upgradeStep,proto3" json:"upgrade_step,omitempty"`
 	NewestVersion   uint32   `protobuf:"varint,23,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"`         // the newest cluster version that its release knows
@@ -5349,13 +5339,6 @@ func (x *StatusResponse) GetGossipKeys() uint64 {
 		return x.GossipKeys
 	}
 	return 0
-}
-
-func (x *StatusResponse) GetFormat() Format {
-	if x != nil {
-		return x.Format
-	}
-	return Format_FORMAT_UNSPECIFIED
 }
 
 func (x *StatusResponse) GetUpgradeStep() uint32 {
@@ -5599,7 +5582,7 @@ type ReplicaStatus struct {
 	Detail     string                 `protobuf:"bytes,12,opt,name=detail,proto3" json:"detail,omitempty"`
 	NonVoters  []string               `protobuf:"bytes,13,rep,name=non_voters,json=nonVoters,proto3" json:"non_voters,omitempty"` // of members, those that have no vote yet
 	Epoch      uint64                 `protobuf:"varint,14,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	SizeBytes  *uint64                `protobuf:"varint,30,opt,name=size_bytes,json=sizeBytes,proto3,oneof" json:"size_bytes,omitempty"` // of its current keys and values; absent from releases up to 0.5.0
+	SizeBytes  *uint64                `protobuf:"varint,30,opt,name=size_bytes,json=sizeBytes,proto3,oneof" json:"size_bytes,omitempty"` // of its current keys and values
 	QuotaBytes uint64                 `protobuf:"varint,31,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`    // of its whole keyspace; 0: none
 	// On ap: how many of the writes that are here each other member has not confirmed.
 	Backlog map[string]uint64 `protobuf:"bytes,15,rep,name=backlog,proto3" json:"backlog,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
@@ -5608,11 +5591,11 @@ type ReplicaStatus struct {
 	Emptied uint64 `protobuf:"varint,16,opt,name=emptied,proto3" json:"emptied,omitempty"`
 	Lost    uint64 `protobuf:"varint,17,opt,name=lost,proto3" json:"lost,omitempty"`
 	Actor   string `protobuf:"bytes,18,opt,name=actor,proto3" json:"actor,omitempty"` // on ap: the name of this replica in vectors and dots, since its last start
-	// Absent if nothing has stalled for a second. Releases up to 0.6.0 send none.
+	// Absent if nothing has stalled for a second.
 	Stalls *Stalls `protobuf:"bytes,32,opt,name=stalls,proto3" json:"stalls,omitempty"`
-	// Whether the replica has transferred or stored writes within the last 15 s. Releases up to 0.6.0 send false.
+	// Whether the replica has transferred or stored writes within the last 15 s.
 	Active bool `protobuf:"varint,33,opt,name=active,proto3" json:"active,omitempty"`
-	// On ap: the last few actors of this replica before the current one, oldest first. Releases up to 0.7.0 send none.
+	// On ap: the last few actors of this replica before the current one, oldest first.
 	EarlierActors []string `protobuf:"bytes,34,rep,name=earlier_actors,json=earlierActors,proto3" json:"earlier_actors,omitempty"`
 	// On ap: "closed:N" in a vector stands for closure_vector if N is closure. That vector has the newest closed actors,
 	// and abbreviates older ones in the same way. closure is 0 if the replica reports none.
@@ -5951,10 +5934,9 @@ func (x *Member) GetState() string {
 type JoinRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          *Node                  `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                                                         // empty: not of any cluster yet
-	Rights        bool                   `protobuf:"varint,3,opt,name=rights,proto3" json:"rights,omitempty"`                                                          // the node knows users and their rights
-	NewestFormat  Format                 `protobuf:"varint,4,opt,name=newest_format,json=newestFormat,proto3,enum=dialkv.kv.v1.Format" json:"newest_format,omitempty"` // FORMAT_NEW if its release knows cluster version 2
-	NewestVersion uint32                 `protobuf:"varint,5,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"`                       // as in StatusResponse
+	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                                   // empty: not of any cluster yet
+	Rights        bool                   `protobuf:"varint,3,opt,name=rights,proto3" json:"rights,omitempty"`                                    // always true; nodes of 0.9.0 need this field
+	NewestVersion uint32                 `protobuf:"varint,5,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"` // as in StatusResponse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6010,13 +5992,6 @@ func (x *JoinRequest) GetRights() bool {
 	return false
 }
 
-func (x *JoinRequest) GetNewestFormat() Format {
-	if x != nil {
-		return x.NewestFormat
-	}
-	return Format_FORMAT_UNSPECIFIED
-}
-
 func (x *JoinRequest) GetNewestVersion() uint32 {
 	if x != nil {
 		return x.NewestVersion
@@ -6031,7 +6006,6 @@ type JoinResponse struct {
 	Nodes   []*Node                `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	Gossip  *GossipKeys            `protobuf:"bytes,4,opt,name=gossip,proto3" json:"gossip,omitempty"` // only over TLS
 	// The state that the node must give its directory before it takes part, as in StatusResponse.
-	Format        Format `protobuf:"varint,5,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"`
 	UpgradeStep   uint32 `protobuf:"varint,6,opt,name=upgrade_step,json=upgradeStep,proto3" json:"upgrade_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6095,13 +6069,6 @@ func (x *JoinResponse) GetGossip() *GossipKeys {
 	return nil
 }
 
-func (x *JoinResponse) GetFormat() Format {
-	if x != nil {
-		return x.Format
-	}
-	return Format_FORMAT_UNSPECIFIED
-}
-
 func (x *JoinResponse) GetUpgradeStep() uint32 {
 	if x != nil {
 		return x.UpgradeStep
@@ -6118,8 +6085,8 @@ type CreateKeyspaceRequest struct {
 	Conflict      string                 `protobuf:"bytes,5,opt,name=conflict,proto3" json:"conflict,omitempty"`
 	W             string                 `protobuf:"bytes,6,opt,name=w,proto3" json:"w,omitempty"`
 	Durability    string                 `protobuf:"bytes,7,opt,name=durability,proto3" json:"durability,omitempty"`
-	LeaderZone    string                 `protobuf:"bytes,8,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`  // cp; needs cluster version 5, and releases up to 0.5.0 ignore it
-	QuotaBytes    uint64                 `protobuf:"varint,9,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // 0: none; needs cluster version 5, like leader_zone
+	LeaderZone    string                 `protobuf:"bytes,8,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`  // cp
+	QuotaBytes    uint64                 `protobuf:"varint,9,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // 0: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6266,7 +6233,6 @@ type AlterKeyspaceRequest struct {
 	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Replicas uint32                 `protobuf:"varint,2,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	// Empty: no preference. If it is present, replicas may be 0, which keeps their number.
-	// It needs cluster version 5, and releases up to 0.5.0 ignore it.
 	LeaderZone *string `protobuf:"bytes,3,opt,name=leader_zone,json=leaderZone,proto3,oneof" json:"leader_zone,omitempty"`
 	QuotaBytes *uint64 `protobuf:"varint,4,opt,name=quota_bytes,json=quotaBytes,proto3,oneof" json:"quota_bytes,omitempty"` // 0: none; otherwise like leader_zone
 	// Like leader_zone, but the call waits until the replicas follow them. It fails with NotReplicated if the setting is
@@ -10327,7 +10293,7 @@ type FinishUpgradeResponse struct {
 	Nodes          []*NodeFormat          `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`                                          // all that are not marked dead
 	Finished       bool                   `protobuf:"varint,3,opt,name=finished,proto3" json:"finished,omitempty"`                                   // all of them use newest_version
 	ClusterVersion uint32                 `protobuf:"varint,4,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"` // that is in use
-	NewestVersion  uint32                 `protobuf:"varint,5,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"`    // that the answering node knows; 0 from release 0.3.0
+	NewestVersion  uint32                 `protobuf:"varint,5,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"`    // that the answering node knows
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -11201,15 +11167,12 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\bnoted_ns\x18\n" +
 	" \x01(\x03R\anotedNs\x12)\n" +
 	"\x05trace\x18\v \x01(\v2\x13.dialkv.kv.v1.TraceR\x05trace\x12\x1a\n" +
-	"\bholdings\x18\f \x01(\bR\bholdings\"\xb0\x01\n" +
+	"\bholdings\x18\f \x01(\bR\bholdings\"\x94\x01\n" +
 	"\bHoldings\x12-\n" +
-	"\x06groups\x18\x01 \x03(\v2\x15.dialkv.kv.v1.HoldingR\x06groups\x12\x1d\n" +
-	"\acommits\x18\x02 \x01(\x04H\x00R\acommits\x88\x01\x01\x12\x14\n" +
+	"\x06groups\x18\x01 \x03(\v2\x15.dialkv.kv.v1.HoldingR\x06groups\x12\x14\n" +
 	"\x05vouch\x18\x03 \x01(\bR\x05vouch\x12\x1a\n" +
 	"\brecorded\x18\x04 \x01(\fR\brecorded\x12\x18\n" +
-	"\asettled\x18\x05 \x01(\fR\asettledB\n" +
-	"\n" +
-	"\b_commits\"\x80\x01\n" +
+	"\asettled\x18\x05 \x01(\fR\asettledJ\x04\b\x02\x10\x03R\acommits\"\x80\x01\n" +
 	"\aHolding\x12\x1f\n" +
 	"\vkeyspace_id\x18\x01 \x01(\x04R\n" +
 	"keyspaceId\x12\x14\n" +
@@ -11236,7 +11199,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vgroup_sizes\x18\x01 \x01(\bR\n" +
 	"groupSizes\x12\x1f\n" +
 	"\vknown_sizes\x18\x02 \x01(\x06R\n" +
-	"knownSizes\"\x81\v\n" +
+	"knownSizes\"\xe1\n" +
+	"\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
@@ -11263,8 +11227,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05users\x18\x13 \x01(\bR\x05users\x12\x18\n" +
 	"\acatalog\x18\x14 \x01(\x04R\acatalog\x12\x1f\n" +
 	"\vgossip_keys\x18\x12 \x01(\x04R\n" +
-	"gossipKeys\x12,\n" +
-	"\x06format\x18\x15 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\x12!\n" +
+	"gossipKeys\x12!\n" +
 	"\fupgrade_step\x18\x16 \x01(\rR\vupgradeStep\x12%\n" +
 	"\x0enewest_version\x18\x17 \x01(\rR\rnewestVersion\x12/\n" +
 	"\bfailures\x18( \x03(\v2\x13.dialkv.kv.v1.ErrorR\bfailures\x12\x17\n" +
@@ -11280,7 +11243,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\x1aA\n" +
 	"\x13SuspectedAgoNsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"u\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01J\x04\b\x15\x10\x16R\x06format\"u\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1a\n" +
 	"\bkeyspace\x18\x02 \x01(\tR\bkeyspace\x12\x14\n" +
@@ -11337,20 +11300,18 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06Member\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x14\n" +
-	"\x05state\x18\x03 \x01(\tR\x05state\"\xc9\x01\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\"\xa3\x01\n" +
 	"\vJoinRequest\x12&\n" +
 	"\x04node\x18\x01 \x01(\v2\x12.dialkv.kv.v1.NodeR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x16\n" +
-	"\x06rights\x18\x03 \x01(\bR\x06rights\x129\n" +
-	"\rnewest_format\x18\x04 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\fnewestFormat\x12%\n" +
-	"\x0enewest_version\x18\x05 \x01(\rR\rnewestVersion\"\xeb\x01\n" +
+	"\x06rights\x18\x03 \x01(\bR\x06rights\x12%\n" +
+	"\x0enewest_version\x18\x05 \x01(\rR\rnewestVersionJ\x04\b\x04\x10\x05R\rnewest_format\"\xcb\x01\n" +
 	"\fJoinResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12(\n" +
 	"\x05nodes\x18\x03 \x03(\v2\x12.dialkv.kv.v1.NodeR\x05nodes\x120\n" +
-	"\x06gossip\x18\x04 \x01(\v2\x18.dialkv.kv.v1.GossipKeysR\x06gossip\x12,\n" +
-	"\x06format\x18\x05 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\x12!\n" +
-	"\fupgrade_step\x18\x06 \x01(\rR\vupgradeStep\"\xff\x01\n" +
+	"\x06gossip\x18\x04 \x01(\v2\x18.dialkv.kv.v1.GossipKeysR\x06gossip\x12!\n" +
+	"\fupgrade_step\x18\x06 \x01(\rR\vupgradeStepJ\x04\b\x05\x10\x06R\x06format\"\xff\x01\n" +
 	"\x15CreateKeyspaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\tR\x04mode\x12\x1a\n" +
@@ -11994,149 +11955,146 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	96,  // 62: dialkv.kv.v1.StatusResponse.balancing:type_name -> dialkv.kv.v1.Balancing
 	56,  // 63: dialkv.kv.v1.StatusResponse.disk:type_name -> dialkv.kv.v1.DiskSpace
 	144, // 64: dialkv.kv.v1.StatusResponse.group_sizes:type_name -> dialkv.kv.v1.StatusResponse.GroupSizesEntry
-	1,   // 65: dialkv.kv.v1.StatusResponse.format:type_name -> dialkv.kv.v1.Format
-	27,  // 66: dialkv.kv.v1.StatusResponse.failures:type_name -> dialkv.kv.v1.Error
-	145, // 67: dialkv.kv.v1.StatusResponse.suspected_ago_ns:type_name -> dialkv.kv.v1.StatusResponse.SuspectedAgoNsEntry
-	55,  // 68: dialkv.kv.v1.StatusResponse.problems:type_name -> dialkv.kv.v1.Problem
-	146, // 69: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
-	58,  // 70: dialkv.kv.v1.ReplicaStatus.stalls:type_name -> dialkv.kv.v1.Stalls
-	147, // 71: dialkv.kv.v1.Stalls.peer_ns:type_name -> dialkv.kv.v1.Stalls.PeerNsEntry
-	45,  // 72: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
-	1,   // 73: dialkv.kv.v1.JoinRequest.newest_format:type_name -> dialkv.kv.v1.Format
-	45,  // 74: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
-	129, // 75: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	1,   // 76: dialkv.kv.v1.JoinResponse.format:type_name -> dialkv.kv.v1.Format
-	46,  // 77: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	46,  // 78: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	5,   // 79: dialkv.kv.v1.MigrateResponse.phase:type_name -> dialkv.kv.v1.MigrateResponse.Phase
-	68,  // 80: dialkv.kv.v1.MigrateResponse.plan:type_name -> dialkv.kv.v1.MigrationPlan
-	46,  // 81: dialkv.kv.v1.MigrateResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	46,  // 82: dialkv.kv.v1.MigrationPlan.from:type_name -> dialkv.kv.v1.Keyspace
-	46,  // 83: dialkv.kv.v1.MigrationPlan.to:type_name -> dialkv.kv.v1.Keyspace
-	69,  // 84: dialkv.kv.v1.MigrationPlan.space:type_name -> dialkv.kv.v1.MigrationSpace
-	80,  // 85: dialkv.kv.v1.SetFaultsRequest.rules:type_name -> dialkv.kv.v1.LinkRule
-	80,  // 86: dialkv.kv.v1.FaultsResponse.rules:type_name -> dialkv.kv.v1.LinkRule
-	22,  // 87: dialkv.kv.v1.DumpResponse.items:type_name -> dialkv.kv.v1.Item
-	85,  // 88: dialkv.kv.v1.InspectResponse.log:type_name -> dialkv.kv.v1.InspectedEntry
-	86,  // 89: dialkv.kv.v1.InspectResponse.siblings:type_name -> dialkv.kv.v1.InspectedSibling
-	89,  // 90: dialkv.kv.v1.DigestResponse.keys:type_name -> dialkv.kv.v1.KeyDigest
-	97,  // 91: dialkv.kv.v1.Balancing.shortages:type_name -> dialkv.kv.v1.SpaceShortage
-	100, // 92: dialkv.kv.v1.BalancePlanResponse.running:type_name -> dialkv.kv.v1.ReplicaMove
-	100, // 93: dialkv.kv.v1.BalancePlanResponse.planned:type_name -> dialkv.kv.v1.ReplicaMove
-	105, // 94: dialkv.kv.v1.PlacementResponse.nodes:type_name -> dialkv.kv.v1.PlacedNode
-	106, // 95: dialkv.kv.v1.PlacementResponse.keyspaces:type_name -> dialkv.kv.v1.PlacedKeyspace
-	107, // 96: dialkv.kv.v1.PlacedKeyspace.groups:type_name -> dialkv.kv.v1.PlacedGroup
-	115, // 97: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
-	117, // 98: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
-	116, // 99: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
-	118, // 100: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
-	118, // 101: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
-	129, // 102: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	148, // 103: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
-	1,   // 104: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
-	138, // 105: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
-	1,   // 106: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
-	141, // 107: dialkv.kv.v1.CheckLinksResponse.broken:type_name -> dialkv.kv.v1.BrokenLink
-	142, // 108: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	6,   // 109: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
-	15,  // 110: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
-	41,  // 111: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
-	29,  // 112: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	31,  // 113: dialkv.kv.v1.KV.Feed:input_type -> dialkv.kv.v1.FeedRequest
-	38,  // 114: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
-	10,  // 115: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
-	10,  // 116: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
-	8,   // 117: dialkv.kv.v1.KV.MissedWrites:input_type -> dialkv.kv.v1.MissedWritesRequest
-	6,   // 118: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
-	15,  // 119: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
-	29,  // 120: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	31,  // 121: dialkv.kv.v1.Front.Feed:input_type -> dialkv.kv.v1.FeedRequest
-	52,  // 122: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
-	53,  // 123: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
-	60,  // 124: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
-	62,  // 125: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
-	70,  // 126: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
-	64,  // 127: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
-	66,  // 128: dialkv.kv.v1.Admin.Migrate:input_type -> dialkv.kv.v1.MigrateRequest
-	72,  // 129: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
-	74,  // 130: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
-	76,  // 131: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
-	78,  // 132: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
-	81,  // 133: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
-	87,  // 134: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
-	83,  // 135: dialkv.kv.v1.Admin.Inspect:input_type -> dialkv.kv.v1.InspectRequest
-	90,  // 136: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
-	101, // 137: dialkv.kv.v1.Admin.CancelRemoval:input_type -> dialkv.kv.v1.CancelRemovalRequest
-	103, // 138: dialkv.kv.v1.Admin.Placement:input_type -> dialkv.kv.v1.PlacementRequest
-	139, // 139: dialkv.kv.v1.Admin.CheckLinks:input_type -> dialkv.kv.v1.CheckLinksRequest
-	92,  // 140: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
-	94,  // 141: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
-	98,  // 142: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
-	108, // 143: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
-	110, // 144: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
-	111, // 145: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
-	113, // 146: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
-	119, // 147: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
-	121, // 148: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
-	123, // 149: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
-	125, // 150: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
-	127, // 151: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
-	130, // 152: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
-	132, // 153: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
-	134, // 154: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
-	136, // 155: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
-	7,   // 156: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
-	21,  // 157: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
-	42,  // 158: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
-	30,  // 159: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	35,  // 160: dialkv.kv.v1.KV.Feed:output_type -> dialkv.kv.v1.FeedResponse
-	40,  // 161: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
-	11,  // 162: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
-	12,  // 163: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
-	9,   // 164: dialkv.kv.v1.KV.MissedWrites:output_type -> dialkv.kv.v1.MissedWritesResponse
-	7,   // 165: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
-	21,  // 166: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
-	30,  // 167: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	35,  // 168: dialkv.kv.v1.Front.Feed:output_type -> dialkv.kv.v1.FeedResponse
-	52,  // 169: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
-	54,  // 170: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
-	61,  // 171: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
-	63,  // 172: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
-	71,  // 173: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
-	65,  // 174: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
-	67,  // 175: dialkv.kv.v1.Admin.Migrate:output_type -> dialkv.kv.v1.MigrateResponse
-	73,  // 176: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
-	75,  // 177: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
-	77,  // 178: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
-	79,  // 179: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
-	82,  // 180: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
-	88,  // 181: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
-	84,  // 182: dialkv.kv.v1.Admin.Inspect:output_type -> dialkv.kv.v1.InspectResponse
-	91,  // 183: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
-	102, // 184: dialkv.kv.v1.Admin.CancelRemoval:output_type -> dialkv.kv.v1.CancelRemovalResponse
-	104, // 185: dialkv.kv.v1.Admin.Placement:output_type -> dialkv.kv.v1.PlacementResponse
-	140, // 186: dialkv.kv.v1.Admin.CheckLinks:output_type -> dialkv.kv.v1.CheckLinksResponse
-	93,  // 187: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
-	95,  // 188: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
-	99,  // 189: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
-	109, // 190: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
-	111, // 191: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
-	112, // 192: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
-	114, // 193: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
-	120, // 194: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
-	122, // 195: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
-	124, // 196: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
-	126, // 197: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
-	128, // 198: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
-	131, // 199: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
-	133, // 200: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
-	135, // 201: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
-	137, // 202: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
-	156, // [156:203] is the sub-list for method output_type
-	109, // [109:156] is the sub-list for method input_type
-	109, // [109:109] is the sub-list for extension type_name
-	109, // [109:109] is the sub-list for extension extendee
-	0,   // [0:109] is the sub-list for field type_name
+	27,  // 65: dialkv.kv.v1.StatusResponse.failures:type_name -> dialkv.kv.v1.Error
+	145, // 66: dialkv.kv.v1.StatusResponse.suspected_ago_ns:type_name -> dialkv.kv.v1.StatusResponse.SuspectedAgoNsEntry
+	55,  // 67: dialkv.kv.v1.StatusResponse.problems:type_name -> dialkv.kv.v1.Problem
+	146, // 68: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	58,  // 69: dialkv.kv.v1.ReplicaStatus.stalls:type_name -> dialkv.kv.v1.Stalls
+	147, // 70: dialkv.kv.v1.Stalls.peer_ns:type_name -> dialkv.kv.v1.Stalls.PeerNsEntry
+	45,  // 71: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
+	45,  // 72: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
+	129, // 73: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	46,  // 74: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	46,  // 75: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	5,   // 76: dialkv.kv.v1.MigrateResponse.phase:type_name -> dialkv.kv.v1.MigrateResponse.Phase
+	68,  // 77: dialkv.kv.v1.MigrateResponse.plan:type_name -> dialkv.kv.v1.MigrationPlan
+	46,  // 78: dialkv.kv.v1.MigrateResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	46,  // 79: dialkv.kv.v1.MigrationPlan.from:type_name -> dialkv.kv.v1.Keyspace
+	46,  // 80: dialkv.kv.v1.MigrationPlan.to:type_name -> dialkv.kv.v1.Keyspace
+	69,  // 81: dialkv.kv.v1.MigrationPlan.space:type_name -> dialkv.kv.v1.MigrationSpace
+	80,  // 82: dialkv.kv.v1.SetFaultsRequest.rules:type_name -> dialkv.kv.v1.LinkRule
+	80,  // 83: dialkv.kv.v1.FaultsResponse.rules:type_name -> dialkv.kv.v1.LinkRule
+	22,  // 84: dialkv.kv.v1.DumpResponse.items:type_name -> dialkv.kv.v1.Item
+	85,  // 85: dialkv.kv.v1.InspectResponse.log:type_name -> dialkv.kv.v1.InspectedEntry
+	86,  // 86: dialkv.kv.v1.InspectResponse.siblings:type_name -> dialkv.kv.v1.InspectedSibling
+	89,  // 87: dialkv.kv.v1.DigestResponse.keys:type_name -> dialkv.kv.v1.KeyDigest
+	97,  // 88: dialkv.kv.v1.Balancing.shortages:type_name -> dialkv.kv.v1.SpaceShortage
+	100, // 89: dialkv.kv.v1.BalancePlanResponse.running:type_name -> dialkv.kv.v1.ReplicaMove
+	100, // 90: dialkv.kv.v1.BalancePlanResponse.planned:type_name -> dialkv.kv.v1.ReplicaMove
+	105, // 91: dialkv.kv.v1.PlacementResponse.nodes:type_name -> dialkv.kv.v1.PlacedNode
+	106, // 92: dialkv.kv.v1.PlacementResponse.keyspaces:type_name -> dialkv.kv.v1.PlacedKeyspace
+	107, // 93: dialkv.kv.v1.PlacedKeyspace.groups:type_name -> dialkv.kv.v1.PlacedGroup
+	115, // 94: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
+	117, // 95: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
+	116, // 96: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
+	118, // 97: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
+	118, // 98: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
+	129, // 99: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	148, // 100: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	1,   // 101: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
+	138, // 102: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
+	1,   // 103: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
+	141, // 104: dialkv.kv.v1.CheckLinksResponse.broken:type_name -> dialkv.kv.v1.BrokenLink
+	142, // 105: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	6,   // 106: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
+	15,  // 107: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
+	41,  // 108: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
+	29,  // 109: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	31,  // 110: dialkv.kv.v1.KV.Feed:input_type -> dialkv.kv.v1.FeedRequest
+	38,  // 111: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
+	10,  // 112: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
+	10,  // 113: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
+	8,   // 114: dialkv.kv.v1.KV.MissedWrites:input_type -> dialkv.kv.v1.MissedWritesRequest
+	6,   // 115: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
+	15,  // 116: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
+	29,  // 117: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	31,  // 118: dialkv.kv.v1.Front.Feed:input_type -> dialkv.kv.v1.FeedRequest
+	52,  // 119: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
+	53,  // 120: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
+	60,  // 121: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
+	62,  // 122: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
+	70,  // 123: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
+	64,  // 124: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
+	66,  // 125: dialkv.kv.v1.Admin.Migrate:input_type -> dialkv.kv.v1.MigrateRequest
+	72,  // 126: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
+	74,  // 127: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
+	76,  // 128: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
+	78,  // 129: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
+	81,  // 130: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
+	87,  // 131: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
+	83,  // 132: dialkv.kv.v1.Admin.Inspect:input_type -> dialkv.kv.v1.InspectRequest
+	90,  // 133: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
+	101, // 134: dialkv.kv.v1.Admin.CancelRemoval:input_type -> dialkv.kv.v1.CancelRemovalRequest
+	103, // 135: dialkv.kv.v1.Admin.Placement:input_type -> dialkv.kv.v1.PlacementRequest
+	139, // 136: dialkv.kv.v1.Admin.CheckLinks:input_type -> dialkv.kv.v1.CheckLinksRequest
+	92,  // 137: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
+	94,  // 138: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
+	98,  // 139: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
+	108, // 140: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
+	110, // 141: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
+	111, // 142: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
+	113, // 143: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
+	119, // 144: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
+	121, // 145: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
+	123, // 146: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
+	125, // 147: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
+	127, // 148: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
+	130, // 149: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
+	132, // 150: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
+	134, // 151: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
+	136, // 152: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
+	7,   // 153: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
+	21,  // 154: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
+	42,  // 155: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
+	30,  // 156: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	35,  // 157: dialkv.kv.v1.KV.Feed:output_type -> dialkv.kv.v1.FeedResponse
+	40,  // 158: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
+	11,  // 159: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
+	12,  // 160: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
+	9,   // 161: dialkv.kv.v1.KV.MissedWrites:output_type -> dialkv.kv.v1.MissedWritesResponse
+	7,   // 162: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
+	21,  // 163: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
+	30,  // 164: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	35,  // 165: dialkv.kv.v1.Front.Feed:output_type -> dialkv.kv.v1.FeedResponse
+	52,  // 166: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
+	54,  // 167: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
+	61,  // 168: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
+	63,  // 169: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
+	71,  // 170: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
+	65,  // 171: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
+	67,  // 172: dialkv.kv.v1.Admin.Migrate:output_type -> dialkv.kv.v1.MigrateResponse
+	73,  // 173: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
+	75,  // 174: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
+	77,  // 175: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
+	79,  // 176: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
+	82,  // 177: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
+	88,  // 178: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
+	84,  // 179: dialkv.kv.v1.Admin.Inspect:output_type -> dialkv.kv.v1.InspectResponse
+	91,  // 180: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
+	102, // 181: dialkv.kv.v1.Admin.CancelRemoval:output_type -> dialkv.kv.v1.CancelRemovalResponse
+	104, // 182: dialkv.kv.v1.Admin.Placement:output_type -> dialkv.kv.v1.PlacementResponse
+	140, // 183: dialkv.kv.v1.Admin.CheckLinks:output_type -> dialkv.kv.v1.CheckLinksResponse
+	93,  // 184: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
+	95,  // 185: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
+	99,  // 186: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
+	109, // 187: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
+	111, // 188: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
+	112, // 189: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
+	114, // 190: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
+	120, // 191: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
+	122, // 192: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
+	124, // 193: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
+	126, // 194: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
+	128, // 195: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
+	131, // 196: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
+	133, // 197: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
+	135, // 198: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
+	137, // 199: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
+	153, // [153:200] is the sub-list for method output_type
+	106, // [106:153] is the sub-list for method input_type
+	106, // [106:106] is the sub-list for extension type_name
+	106, // [106:106] is the sub-list for extension extendee
+	0,   // [0:106] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -12161,7 +12119,6 @@ func file_kv_v1_kv_proto_init() {
 		(*ManyResponse_Read)(nil),
 		(*ManyResponse_Write)(nil),
 	}
-	file_kv_v1_kv_proto_msgTypes[43].OneofWrappers = []any{}
 	file_kv_v1_kv_proto_msgTypes[51].OneofWrappers = []any{}
 	file_kv_v1_kv_proto_msgTypes[58].OneofWrappers = []any{}
 	file_kv_v1_kv_proto_msgTypes[63].OneofWrappers = []any{}

@@ -49,7 +49,7 @@ type KVClient interface {
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
 	// Feed serves many watches of one group at one position. Each change is sent once, with
 	// the events that match any of them. The first response is a progress notice, and
-	// another follows every second. It needs cluster version 3.
+	// another follows every second.
 	Feed(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FeedRequest, FeedResponse], error)
 	// Reads and writes of one client, many at a time, answered as they are done. What
 	// it says is what the unary calls say; it costs a fraction of them.
@@ -60,7 +60,7 @@ type KVClient interface {
 	// that holds what the session has seen.
 	CheckSession(ctx context.Context, in *SessionRequest, opts ...grpc.CallOption) (*CheckSessionResponse, error)
 	// MissedWrites returns when this node acknowledged the writes of a key that a read has
-	// missed. It needs the permission to read the key. Nodes of earlier releases lack it.
+	// missed. It needs the permission to read the key.
 	MissedWrites(ctx context.Context, in *MissedWritesRequest, opts ...grpc.CallOption) (*MissedWritesResponse, error)
 }
 
@@ -192,7 +192,7 @@ type KVServer interface {
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error
 	// Feed serves many watches of one group at one position. Each change is sent once, with
 	// the events that match any of them. The first response is a progress notice, and
-	// another follows every second. It needs cluster version 3.
+	// another follows every second.
 	Feed(grpc.BidiStreamingServer[FeedRequest, FeedResponse]) error
 	// Reads and writes of one client, many at a time, answered as they are done. What
 	// it says is what the unary calls say; it costs a fraction of them.
@@ -203,7 +203,7 @@ type KVServer interface {
 	// that holds what the session has seen.
 	CheckSession(context.Context, *SessionRequest) (*CheckSessionResponse, error)
 	// MissedWrites returns when this node acknowledged the writes of a key that a read has
-	// missed. It needs the permission to read the key. Nodes of earlier releases lack it.
+	// missed. It needs the permission to read the key.
 	MissedWrites(context.Context, *MissedWritesRequest) (*MissedWritesResponse, error)
 	mustEmbedUnimplementedKVServer()
 }
@@ -466,7 +466,7 @@ type FrontClient interface {
 	Write(ctx context.Context, in *WriteRequest, opts ...grpc.CallOption) (*WriteResponse, error)
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
 	// Feed relays KV.Feed to a member of the group that this node chooses. It ends with an error if
-	// that member fails or lags, and the caller opens another at its position. Releases up to 0.8.0 lack it.
+	// that member fails or lags, and the caller opens another at its position.
 	Feed(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FeedRequest, FeedResponse], error)
 }
 
@@ -539,7 +539,7 @@ type FrontServer interface {
 	Write(context.Context, *WriteRequest) (*WriteResponse, error)
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error
 	// Feed relays KV.Feed to a member of the group that this node chooses. It ends with an error if
-	// that member fails or lags, and the caller opens another at its position. Releases up to 0.8.0 lack it.
+	// that member fails or lags, and the caller opens another at its position.
 	Feed(grpc.BidiStreamingServer[FeedRequest, FeedResponse]) error
 	mustEmbedUnimplementedFrontServer()
 }
@@ -816,7 +816,7 @@ type AdminClient interface {
 	AlterKeyspace(ctx context.Context, in *AlterKeyspaceRequest, opts ...grpc.CallOption) (*AlterKeyspaceResponse, error)
 	// Migrate replaces a keyspace by a copy with another layout, and reports its progress at least once a second.
 	// Any node accepts it. Canceling the call aborts the migration. After Unknown the keyspace has either layout,
-	// and after any other error of the node it is unchanged. It needs cluster version 5.
+	// and after any other error of the node it is unchanged.
 	Migrate(ctx context.Context, in *MigrateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[MigrateResponse], error)
 	// SetFaults replaces the node's whole table of link rules. Refused with Denied
 	// unless the node runs with --allow-faults.
@@ -1258,7 +1258,7 @@ type AdminServer interface {
 	AlterKeyspace(context.Context, *AlterKeyspaceRequest) (*AlterKeyspaceResponse, error)
 	// Migrate replaces a keyspace by a copy with another layout, and reports its progress at least once a second.
 	// Any node accepts it. Canceling the call aborts the migration. After Unknown the keyspace has either layout,
-	// and after any other error of the node it is unchanged. It needs cluster version 5.
+	// and after any other error of the node it is unchanged.
 	Migrate(*MigrateRequest, grpc.ServerStreamingServer[MigrateResponse]) error
 	// SetFaults replaces the node's whole table of link rules. Refused with Denied
 	// unless the node runs with --allow-faults.

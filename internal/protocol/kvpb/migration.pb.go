@@ -191,7 +191,7 @@ type ExportKeysRequest struct {
 	DigestFrom    *string                `protobuf:"bytes,8,opt,name=digest_from,json=digestFrom,proto3,oneof" json:"digest_from,omitempty"`
 	DigestTo      string                 `protobuf:"bytes,9,opt,name=digest_to,json=digestTo,proto3" json:"digest_to,omitempty"` // excluded; empty: no limit
 	ChangedBytes  uint32                 `protobuf:"varint,10,opt,name=changed_bytes,json=changedBytes,proto3" json:"changed_bytes,omitempty"`
-	Clears        bool                   `protobuf:"varint,11,opt,name=clears,proto3" json:"clears,omitempty"` // the caller applies ExportKeysResponse.cleared; releases up to 0.6.0 do not
+	Clears        bool                   `protobuf:"varint,11,opt,name=clears,proto3" json:"clears,omitempty"` // always true; nodes of 0.9.0 need this field
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -42,7 +42,7 @@ type MigrationClient interface {
 	ImportKeys(ctx context.Context, in *ImportKeysRequest, opts ...grpc.CallOption) (*ImportKeysResponse, error)
 	// Coordinates reports whether the node is running a migration.
 	Coordinates(ctx context.Context, in *CoordinatesRequest, opts ...grpc.CallOption) (*CoordinatesResponse, error)
-	// Steps lists the groups for which the node is serving one of these calls. Releases up to 0.6.0 lack it.
+	// Steps lists the groups for which the node is serving one of these calls.
 	Steps(ctx context.Context, in *StepsRequest, opts ...grpc.CallOption) (*StepsResponse, error)
 }
 
@@ -118,7 +118,7 @@ type MigrationServer interface {
 	ImportKeys(context.Context, *ImportKeysRequest) (*ImportKeysResponse, error)
 	// Coordinates reports whether the node is running a migration.
 	Coordinates(context.Context, *CoordinatesRequest) (*CoordinatesResponse, error)
-	// Steps lists the groups for which the node is serving one of these calls. Releases up to 0.6.0 lack it.
+	// Steps lists the groups for which the node is serving one of these calls.
 	Steps(context.Context, *StepsRequest) (*StepsResponse, error)
 	mustEmbedUnimplementedMigrationServer()
 }

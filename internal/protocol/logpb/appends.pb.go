@@ -94,7 +94,7 @@ type Append struct {
 	Commit    uint64                 `protobuf:"varint,9,opt,name=commit,proto3" json:"commit,omitempty"`
 	Entries   []*AppendEntry         `protobuf:"bytes,10,rep,name=entries,proto3" json:"entries,omitempty"`
 	// If set, the message is no append, and prev_index and prev_term name the candidate's last entry. The field shard
-	// then names no group, so a release without this field refuses the message.
+	// then names no group.
 	Election      *Election `protobuf:"bytes,11,opt,name=election,proto3" json:"election,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -35,7 +35,7 @@ type BackupManifest struct {
 	Access    *BackupAccess          `protobuf:"bytes,5,opt,name=access,proto3" json:"access,omitempty"`
 	Partial   bool                   `protobuf:"varint,6,opt,name=partial,proto3" json:"partial,omitempty"` // only chosen keyspaces were saved
 	// The name of the keyspace that is database 0 of Redis, which need not be in the backup, or "(none)".
-	// Releases up to 0.5.0 do not write it.
+	// Backups of releases up to 0.5.0 lack it.
 	DefaultKeyspace string `protobuf:"bytes,7,opt,name=default_keyspace,json=defaultKeyspace,proto3" json:"default_keyspace,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -134,7 +134,7 @@ type BackupKeyspace struct {
 	Saved      []*BackupGroup         `protobuf:"bytes,9,rep,name=saved,proto3" json:"saved,omitempty"` // by shard
 	LeaderZone string                 `protobuf:"bytes,10,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`
 	QuotaBytes uint64                 `protobuf:"varint,11,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`
-	// The ID before its first migration, by which grants name it, or 0. Releases up to 0.7.0 do not write it.
+	// The ID before its first migration, by which grants name it, or 0. Backups of releases up to 0.7.0 lack it.
 	OriginId      uint64 `protobuf:"varint,12,opt,name=origin_id,json=originId,proto3" json:"origin_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -344,7 +344,7 @@ type BackupAccess struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Users []*CatalogUser         `protobuf:"bytes,1,rep,name=users,proto3" json:"users,omitempty"`
 	Roles []*CatalogRole         `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
-	// The ID and the epoch of their cluster, as "ID.EPOCH". Release 0.3.0 does not write it; its
+	// The ID and the epoch of their cluster, as "ID.EPOCH". Backups of release 0.3.0 lack it; their
 	// clusters have epoch 1.
 	Origin        string `protobuf:"bytes,3,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields

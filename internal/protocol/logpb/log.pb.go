@@ -1898,7 +1898,7 @@ type Answer struct {
 	Epoch    uint64                 `protobuf:"varint,12,opt,name=epoch,proto3" json:"epoch,omitempty"` // of the group when it was given
 	Deleted  uint64                 `protobuf:"varint,13,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	More     bool                   `protobuf:"varint,14,opt,name=more,proto3" json:"more,omitempty"`
-	Reason   string                 `protobuf:"bytes,15,opt,name=reason,proto3" json:"reason,omitempty"` // of store.Reason; never stored, because releases up to 0.3.0 store none
+	Reason   string                 `protobuf:"bytes,15,opt,name=reason,proto3" json:"reason,omitempty"` // of store.Reason; never stored, because replicas of all releases must have equal rows
 	// If the entry's budget was spent and the command was not applied: the work that it needs. Never stored.
 	PostponedWork uint64 `protobuf:"varint,16,opt,name=postponed_work,json=postponedWork,proto3" json:"postponed_work,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2749,7 +2749,7 @@ type AppliedResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`                            // the one it is at
-	TakesOver     bool                   `protobuf:"varint,3,opt,name=takes_over,json=takesOver,proto3" json:"takes_over,omitempty"` // it holds writes until it leads; releases up to 0.5.0 do not
+	TakesOver     bool                   `protobuf:"varint,3,opt,name=takes_over,json=takesOver,proto3" json:"takes_over,omitempty"` // always true; nodes of 0.9.0 need this field
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3399,8 +3399,7 @@ type Vector struct {
 	Version  uint32                 `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"`   // 1; on disk only
 	Bytes    uint64                 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`       // of all entries that were ever in the log, up to that one
 	Deps     []byte                 `protobuf:"bytes,7,opt,name=deps,proto3" json:"deps,omitempty"`          // what the writes depend on in other groups; on disk only
-	// The vector also includes the closures up to this number. Before cluster version 5, only the
-	// replica's own row, Held, Entries and Ack use it.
+	// The vector also includes the closures up to this number.
 	Closed        uint64 `protobuf:"varint,8,opt,name=closed,proto3" json:"closed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3844,9 +3843,9 @@ type Hello struct {
 	// Of who opens the stream: actors that it knows to have run, and not to be closed.
 	Lives         []uint64 `protobuf:"fixed64,5,rep,packed,name=lives,proto3" json:"lives,omitempty"`
 	Closed        uint64   `protobuf:"varint,6,opt,name=closed,proto3" json:"closed,omitempty"`                              // number of the newest closure that the sender has learned
-	JoinsRows     bool     `protobuf:"varint,7,opt,name=joins_rows,json=joinsRows,proto3" json:"joins_rows,omitempty"`       // the sender accepts a row of a snapshot in parts
+	JoinsRows     bool     `protobuf:"varint,7,opt,name=joins_rows,json=joinsRows,proto3" json:"joins_rows,omitempty"`       // always true; nodes of 0.9.0 need this field
 	Unused        []uint64 `protobuf:"fixed64,8,rep,packed,name=unused,proto3" json:"unused,omitempty"`                      // recent actors of the sender that ended without a write
-	JoinsFrames   bool     `protobuf:"varint,9,opt,name=joins_frames,json=joinsFrames,proto3" json:"joins_frames,omitempty"` // the sender commits all frames that have arrived with one sync
+	JoinsFrames   bool     `protobuf:"varint,9,opt,name=joins_frames,json=joinsFrames,proto3" json:"joins_frames,omitempty"` // always true; nodes of 0.9.0 need this field
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4060,7 +4059,7 @@ type Ack struct {
 	Closed    uint64                 `protobuf:"varint,4,opt,name=closed,proto3" json:"closed,omitempty"`       // as in Hello
 	Receiving bool                   `protobuf:"varint,5,opt,name=receiving,proto3" json:"receiving,omitempty"` // writes of this stream are arriving at the sender, or being committed there
 	// The receiver begins no frame once its frames on this stream have so many bytes. Each limit replaces the last one,
-	// and the first is 1 MiB. Releases up to 0.8.0 ignore it, and send 0, which is no limit.
+	// and the first is 1 MiB.
 	Limit         uint64 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -11,7 +11,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// The encoded forms have only entries of groups, so that every release can join them and pass them on:
+// The encoded forms have only entries of groups, so that clients can join them and pass them on:
 //
 //   - A mark is the entry of the catalog's group, which clients send with each request.
 //   - A receipt is another component of that entry. Its ID is MaxEpoch plus the keyspace. Its N is noLosses minus
@@ -25,7 +25,7 @@ const (
 )
 
 // MaxGroups is how many groups an answer may name: its own, and those that its group depends on.
-// It applies to cp groups before cluster version 5. Their replicas must agree on it, so it cannot change.
+// It applies to stored cp log entries from before cluster version 5, so it cannot change.
 const MaxGroups = 32
 
 // Limits of a part of Split, and so of a request.

@@ -201,7 +201,7 @@ func TestDependenciesOfManyActorsAreCrowded(t *testing.T) {
 	}
 }
 
-// Earlier releases join and compare the encoded entries, and replicas of both must agree.
+// Replicas join and compare the encoded entries, and all of them must agree.
 func TestTypedDependenciesBehaveLikeTheirEncoding(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := manyDeps().Draw(t, "a"), manyDeps().Draw(t, "b")

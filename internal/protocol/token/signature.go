@@ -75,7 +75,7 @@ func (t *Token) AddSignatures(b []byte) {
 }
 
 // signatureGroup holds the signatures in an encoded token. The ID of each component is the position of the signed
-// one among all others, and its read number is the signature. The group does not exist, so that released
+// one among all others, and its read number is the signature. The group does not exist, so that
 // clients can read the token and pass it on.
 var signatureGroup = store.GroupID{Keyspace: contract.CatalogKeyspace, Shard: math.MaxUint32}
 

@@ -13,7 +13,7 @@ import (
 )
 
 // A certificate names its cluster in a URI such as dialkv://cluster/0123456789abcdef0123456789abcdef.
-// Certificates of earlier releases, and of other CAs, have none and belong to any cluster.
+// Certificates that older releases or other CAs have issued have none and belong to any cluster.
 const (
 	uriScheme = "dialkv"
 	uriHost   = "cluster"

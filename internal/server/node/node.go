@@ -253,7 +253,6 @@ func (n *Node) serve(ctx context.Context) error {
 		n.followPlacement,
 		n.placement.ManageCatalog,
 		func(ctx context.Context) error { return n.member.Announce(ctx, n.catalog) },
-		func(ctx context.Context) error { return n.catalog.MirrorVersion(ctx, n.cfg.Node) },
 		n.member.FindSeeds,
 		n.catalog.SyncOnce,
 		n.pollReady,

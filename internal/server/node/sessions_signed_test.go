@@ -11,7 +11,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// putSigned puts, and keeps the signatures of the response. All other calls drop them, like a released client.
+// putSigned puts, and keeps the signatures of the response. All other calls drop them.
 func (s *session) putSigned(group store.GroupID) *session {
 	s.t.Helper()
 	r, err := s.tryWrite(group, kvpb.Op_OP_PUT, "cause")

@@ -30,8 +30,9 @@ func (n *Node) status() *kvpb.StatusResponse {
 		Node: n.cfg.Node, Cluster: n.member.Identity().Cluster, Ready: health.Ready,
 		Draining: n.placement.RefusesToLead(), AllowFaults: n.cfg.AllowFaults, Pid: uint32(os.Getpid()), Version: Version(), Self: protocol.ToNode(n.member.Self()),
 		Start: n.member.Identity().Start, OpenCircuits: n.circuits.list(), Served: wake.Closed(n.ready),
-		Encrypted: n.certs != nil, AcceptsPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Rights: true, Users: n.catalog.HasUsers(), Catalog: n.catalog.Topology().Revision, GossipKeys: n.gossipKeys.Used().Number,
-		Format: protocol.ToFormat(step), UpgradeStep: uint32(step), NewestVersion: uint32(clusterversion.Newest),
+		Encrypted: n.certs != nil, AcceptsPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Users: n.catalog.HasUsers(), Catalog: n.catalog.Topology().Revision, GossipKeys: n.gossipKeys.Used().Number,
+		UpgradeStep: uint32(step), NewestVersion: uint32(clusterversion.Newest),
+		Rights: true, // nodes and clients of 0.9.0 need this field
 	}
 	if health.Ready { // otherwise the reasons say why it is not
 		health.Problems = append(health.Problems, n.overloadWarnings()...)

@@ -118,7 +118,7 @@ func (c *upgrading) expect(want clusterversion.Step, names ...string) {
 
 // joinAs asks n1 to admit the node "earlier", which never runs. Its release knows the given version.
 func (c *upgrading) joinAs(newest clusterversion.Version) error {
-	r := &kvpb.JoinRequest{Node: &kvpb.Node{Name: "earlier", Addr: "earlier", Disk: 1}, NewestVersion: uint32(newest), Rights: true}
+	r := &kvpb.JoinRequest{Node: &kvpb.Node{Name: "earlier", Addr: "earlier", Disk: 1}, NewestVersion: uint32(newest)}
 	_, err := c.nodes["n1"].Admin().Join(c.t.Context(), r)
 	return err
 }

@@ -158,8 +158,7 @@ func (c *callServer) noReplica(r *kvpb.CallRequest, err error) error {
 // Holdings describes the replicas of one node. It has only the groups that the node serves.
 type Holdings map[store.GroupID]token.Holding
 
-// Holdings compares the replicas of a node with the entries in d, in one call. The cluster version
-// must allow that.
+// Holdings compares the replicas of a node with the entries in d, in one call.
 func (p *Pool) Holdings(ctx context.Context, to string, d token.Entries) (Holdings, error) {
 	list := new(kvpb.Holdings)
 	for group, entry := range d.All() {
@@ -168,8 +167,7 @@ func (p *Pool) Holdings(ctx context.Context, to string, d token.Entries) (Holdin
 	return p.exchangeHoldings(ctx, to, list)
 }
 
-// Vouch returns what a node holds of some groups, and the result of its Sessions.Vouch, which is empty in earlier
-// releases. The cluster version must allow Holdings.
+// Vouch returns what a node holds of some groups, and the result of its Sessions.Vouch.
 func (p *Pool) Vouch(ctx context.Context, to string, groups []store.GroupID) (held Holdings, e Evidence, err error) {
 	list := &kvpb.Holdings{Vouch: true}
 	for _, group := range groups {

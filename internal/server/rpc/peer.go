@@ -75,7 +75,8 @@ func (s *peer) Stream(stream grpc.BidiStreamingServer[kvpb.StreamFrame, kvpb.Str
 	}
 	if err := stream.Send(&kvpb.StreamFrame{
 		Cluster: hello.GetCluster(), KeyspaceId: hello.GetKeyspaceId(), Shard: hello.GetShard(),
-		From: hello.GetTo(), To: hello.GetFrom(), ObeysLimits: true,
+		From: hello.GetTo(), To: hello.GetFrom(),
+		ObeysLimits: true, // nodes of 0.9.0 need this field
 	}); err != nil {
 		return err
 	}

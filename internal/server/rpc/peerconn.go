@@ -136,25 +136,11 @@ func (s *PeerStream) Close() { s.cancel() }
 
 // Stream opens a stream to the replica on node to, and waits for its answer. The stream ends with
 // ctx. The caller must close it.
-func (g Peers) Stream(ctx context.Context, to string) (*PeerStream, error) {
-	for {
-		last, known := g.pool.obeysLimits.Load(to)
-		wide := !known || last.(bool) // a release up to 0.8.0 would fill the wide window of each stream
-		s, obeysLimits, err := g.open(ctx, connKey{node: to, streams: true, wide: wide})
-		if err != nil || obeysLimits == wide {
-			return s, err
-		}
-		s.Close()
-		g.pool.obeysLimits.Store(to, obeysLimits)
-	}
-}
-
-// open opens a stream on a connection, and reports whether the peer obeys the limits of this node's replica.
-func (g Peers) open(ctx context.Context, key connKey) (_ *PeerStream, obeysLimits bool, err error) {
-	p, to := g.pool, key.node
-	cc, err := p.conn(key)
+func (g Peers) Stream(ctx context.Context, to string) (_ *PeerStream, err error) {
+	p := g.pool
+	cc, err := p.conn(connKey{node: to, streams: true})
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
@@ -164,18 +150,18 @@ func (g Peers) open(ctx context.Context, key connKey) (_ *PeerStream, obeysLimit
 	}()
 	stream, err := kvpb.NewPeerClient(cc).Stream(ctx)
 	if err != nil {
-		return nil, false, protocol.FromStatus(err)
+		return nil, protocol.FromStatus(err)
 	}
 	// If Send fails, the error is io.EOF, and Recv returns the reason.
 	_ = stream.Send(&kvpb.StreamFrame{Cluster: p.cluster, KeyspaceId: g.group.Keyspace, Shard: g.group.Shard, From: p.self, To: to})
 	hello, err := stream.Recv()
 	if err != nil {
-		return nil, false, protocol.FromStatus(err)
+		return nil, protocol.FromStatus(err)
 	}
 	if hello.GetFrom() != to || hello.GetCluster() != p.cluster {
-		return nil, false, stranger(to, hello.GetFrom())
+		return nil, stranger(to, hello.GetFrom())
 	}
-	return &PeerStream{frames: frames{stream}, cancel: cancel}, hello.GetObeysLimits(), nil
+	return &PeerStream{frames: frames{stream}, cancel: cancel}, nil
 }
 
 func stranger(asked, answered string) error {

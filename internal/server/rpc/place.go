@@ -53,7 +53,7 @@ func (s *kv) find(ctx context.Context, p *place, r request, key string) (err err
 		return err
 	}
 	if asked := r.GetCluster(); asked != "" && asked != p.topology.Cluster {
-		// Clients of earlier releases name their cluster only here.
+		// Clients in other languages may name their cluster only here.
 		return &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("this node belongs to cluster %.8s, not %s", p.topology.Cluster, format.ID(asked))}
 	}
 	if err := s.cfg.authorize(ctx, r.GetUser(), 0, auth.Target{}); err != nil {

@@ -39,8 +39,6 @@ type Pool struct {
 	work sync.WaitGroup
 
 	transfers sync.Map // of *liveconn.Transfers, by connKey
-	// obeysLimits has what each node last said when a stream was opened. It selects the connection for the next one.
-	obeysLimits sync.Map
 
 	mu     sync.Mutex
 	conns  map[connKey]*grpc.ClientConn
@@ -53,8 +51,6 @@ type Pool struct {
 type connKey struct {
 	node    string
 	streams bool
-	// wide selects protocol.ReplicationWindow, for streams whose senders obey the limits of the receiving replica.
-	wide bool
 }
 
 // NewPool returns a pool for the node self of the cluster. Without a cluster it can only use Admin.
@@ -82,7 +78,7 @@ func (p *Pool) conn(key connKey) (*grpc.ClientConn, error) {
 		return cc, nil
 	}
 	options := []grpc.DialOption{protocol.WithTransfers(p.transfersOf(key))}
-	if key.wide {
+	if key.streams { // their senders obey the limits of the receiving replica
 		options = append(options,
 			grpc.WithStaticStreamWindowSize(protocol.ReplicationWindow), grpc.WithStaticConnWindowSize(protocol.ReplicationWindow))
 	}
@@ -103,7 +99,6 @@ func (p *Pool) StreamTransfers(node string) *liveconn.Transfers {
 }
 
 func (p *Pool) transfersOf(key connKey) *liveconn.Transfers {
-	key.wide = false // a stream may be on either connection
 	t, _ := p.transfers.LoadOrStore(key, new(liveconn.Transfers))
 	return t.(*liveconn.Transfers)
 }

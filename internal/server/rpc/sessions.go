@@ -41,8 +41,7 @@ type Sessions interface {
 	// if that is worthwhile. marked reports whether the session has a mark already.
 	Shorten(deps token.Deps, marked bool) token.Deps
 	// Compact returns the part of seen that a session need not keep, if it adds the mark and the receipts.
-	// renews reports whether the client can renew a receipt.
-	Compact(ctx context.Context, seen token.Deps, renews bool) (drop, add token.Deps)
+	Compact(ctx context.Context, seen token.Deps) (drop, add token.Deps)
 	// Missing returns the groups for which the node reaches no replica that holds the entry in seen.
 	Missing(ctx context.Context, seen token.Deps) []*kvpb.MissingWrites
 }
@@ -56,7 +55,7 @@ type Evidence struct {
 func (s *kv) CompactSession(ctx context.Context, r *kvpb.SessionRequest) (*kvpb.CompactSessionResponse, error) {
 	response := new(kvpb.CompactSessionResponse)
 	response.Error = s.serveSession(ctx, "compact-session", r, func(ctx context.Context, seen token.Deps) {
-		drop, add := s.node.Sessions().Compact(ctx, seen, r.GetRenewsReceipts())
+		drop, add := s.node.Sessions().Compact(ctx, seen)
 		response.Drop, response.Add = drop.Encode(), add.Encode()
 	})
 	return response, nil

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -18,10 +17,6 @@ import (
 
 // lossWait is how long groups must look lost before they are reset, so that one late answer does not suffice.
 const lossWait = 3 * time.Second
-
-// resetVersion is the newest cluster version of the first release that resets groups. The cluster need not have it,
-// because a lost node prevents an upgrade.
-const resetVersion clusterversion.Version = 3
 
 // Placement returns the members of all groups in this node's copy of the catalog. It asks nobody.
 func (a *Server) Placement(context.Context, *kvpb.PlacementRequest) (*kvpb.PlacementResponse, error) {
@@ -74,23 +69,17 @@ func (a backupServer) confirmLost(ctx context.Context, t shard.Topology, k shard
 	}
 }
 
-// checkReset returns an error unless all of the groups are lost, and all nodes that answer know what a reset is.
-// Earlier releases would erase it from the keyspace's record.
+// checkReset returns an error unless all of the groups are lost.
 func checkReset(k shard.Keyspace, shards []uint32, statuses map[string]*kvpb.StatusResponse) error {
-	refuse := func(code store.Code, msg, try string) error {
-		return &store.Error{Code: code, Keyspace: k.Name, Msg: msg + "; nothing was changed", Try: try}
+	refuse := func(msg string) error {
+		return &store.Error{Code: store.Invalid, Keyspace: k.Name, Msg: msg + "; nothing was changed", Try: "kvctl doctor"}
 	}
 	if len(shards) == 0 || len(shards) > int(k.Groups) {
-		return refuse(store.Invalid, fmt.Sprintf("%d groups were named, and %s has %d", len(shards), k.Name, k.Groups), "kvctl doctor")
+		return refuse(fmt.Sprintf("%d groups were named, and %s has %d", len(shards), k.Name, k.Groups))
 	}
 	for _, s := range shards {
 		if s >= k.Groups || !protocol.IsLost(k, s, statuses) {
-			return refuse(store.Invalid, fmt.Sprintf("%s has no lost group %d", k.Name, s), "kvctl doctor")
-		}
-	}
-	for node, status := range statuses {
-		if protocol.NewestOf(status) < resetVersion {
-			return refuse(store.Unsupported, node+" runs an earlier release", "restart "+node+" with this release")
+			return refuse(fmt.Sprintf("%s has no lost group %d", k.Name, s))
 		}
 	}
 	return nil

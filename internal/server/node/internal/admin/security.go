@@ -126,7 +126,7 @@ func (a *Server) awaitKnown(ctx context.Context) {
 	for {
 		behind := false
 		for _, s := range a.cfg.Peers.Statuses(ctx, a.cfg.Book.Names()) {
-			behind = behind || s.GetRights() && s.GetCatalog() < t.Revision
+			behind = behind || s.GetCatalog() < t.Revision
 		}
 		if !behind || sleep.For(ctx, servePause) != nil {
 			return
@@ -146,8 +146,6 @@ func (a *Server) enableRights(ctx context.Context, caller string) error {
 		switch s := answers[name]; {
 		case s == nil:
 			why = "does not respond"
-		case !s.GetRights():
-			why = "runs an earlier release"
 		case !s.GetEncrypted() || s.GetAcceptsPlain():
 			why = "accepts nodes without certificates"
 		default:
@@ -270,8 +268,6 @@ func (a *Server) withoutGossipKeys(ctx context.Context, number uint64) map[strin
 		switch s := answers[name]; {
 		case s == nil:
 			without[name] = "does not respond"
-		case !s.GetRights():
-			without[name] = "runs an earlier release"
 		case !s.GetEncrypted():
 			without[name] = "has no certificates"
 		case s.GetGossipKeys() != number:

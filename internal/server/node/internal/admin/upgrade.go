@@ -75,7 +75,9 @@ func (u upgrade) allHaveStep() bool {
 
 func (u upgrade) finished() bool { return u.step == clusterversion.Newest.Step() && u.allHaveStep() }
 
-func knowsNewest(s *kvpb.StatusResponse) bool { return protocol.NewestOf(s) >= clusterversion.Newest }
+func knowsNewest(s *kvpb.StatusResponse) bool {
+	return clusterversion.Version(s.GetNewestVersion()) >= clusterversion.Newest
+}
 
 func (u upgrade) response() *kvpb.FinishUpgradeResponse {
 	resp := &kvpb.FinishUpgradeResponse{

@@ -31,7 +31,6 @@ const (
 	userPrefix     = "user/"
 	rolePrefix     = "role/"
 	floorPrefix    = "seen/"
-	readerPrefix   = "floor-reader/"
 	nextIDKey      = "next-keyspace-id"
 	namesKey       = "keyspace-names"
 	defaultKey     = "default-keyspace"

@@ -13,7 +13,7 @@ import (
 // DefaultKeyspace returns the name of the keyspace that is database 0 of the Redis protocol, or "" if there is none.
 //
 // The catalog records the name of the first keyspace. The record outlives that keyspace, so that its clients get
-// errors, and not the keys of another application. Earlier releases may leave no record. Then the default is the
+// errors, and not the keys of another application. Catalogs of older releases may lack it. Then the default is the
 // only keyspace, and it is recorded when a second one is added.
 func (c *Catalog) DefaultKeyspace() string {
 	if name := c.view.Load().currentDefault(); name != backup.NoDefault {

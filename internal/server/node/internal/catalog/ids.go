@@ -8,9 +8,7 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/internal/backup"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
-	"github.com/dialkv/dialkv/internal/revision"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -55,16 +53,6 @@ func (c *Catalog) nextID(ctx context.Context, name string) (id uint64, nameUsed 
 	return 0, false, &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("%d others created keyspaces at the same moment", idAttempts)}
 }
 
-// firstRevision returns the revision at which a cp keyspace begins if its name was used before. It is 0 while
-// nodes of an earlier release can run, because their replicas would begin at 0 in any case.
-func (c *Catalog) firstRevision(ctx context.Context) (uint64, error) {
-	allowed, err := c.Allows(ctx, clusterversion.FirstRevision)
-	if err != nil || !allowed {
-		return 0, err
-	}
-	return revision.After(0, c.Clock()), nil
-}
-
 // decodeID reads the next ID.
 func decodeID(b []byte) (uint64, error) {
 	if b == nil {
@@ -78,7 +66,7 @@ func decodeID(b []byte) (uint64, error) {
 }
 
 // namesBefore returns the names for which the IDs below id were taken. The catalog does not know them all if
-// there were too many, if a node of an earlier release has taken an ID, or if the catalog was forced.
+// there were too many, if an ID was taken before cluster version 3, or if the catalog was forced.
 func (c *Catalog) namesBefore(ctx context.Context, id uint64) (names []string, complete bool, err error) {
 	if id == firstID {
 		return nil, true, nil

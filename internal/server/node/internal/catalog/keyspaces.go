@@ -13,10 +13,10 @@ import (
 
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/backup"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/revision"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -27,8 +27,7 @@ const (
 	maxReplicas     = 7
 	defaultReplicas = 5
 	maxGroups       = 256
-	maxOldGroups    = 16 // without clusterversion.ManyGroups
-	idAttempts      = 8  // concurrent creations one may lose to before giving up
+	idAttempts      = 8 // concurrent creations one may lose to before giving up
 )
 
 // Spec describes a keyspace to create. Zero fields have defaults.
@@ -53,13 +52,7 @@ func (c *Catalog) CreateKeyspace(ctx context.Context, s Spec, alive func(node st
 	if err := s.check(); err != nil {
 		return shard.Keyspace{}, err
 	}
-	if err := c.checkUpgraded(ctx, s); err != nil {
-		return shard.Keyspace{}, err
-	}
 	if err := c.checkLeaderZone(ctx, s.Name, s.Mode, s.LeaderZone); err != nil {
-		return shard.Keyspace{}, err
-	}
-	if err := c.checkQuota(ctx, s.Quota); err != nil {
 		return shard.Keyspace{}, err
 	}
 	placement, err := shard.Place(t, alive, s.Replicas, s.Groups, s.LeaderZone)
@@ -75,9 +68,7 @@ func (c *Catalog) CreateKeyspace(ctx context.Context, s Spec, alive func(node st
 		Policy: s.Policy, W: s.W, Durability: s.Durability, Placement: placement, Replicas: s.Replicas,
 	}
 	if nameUsed && k.Mode == store.CP {
-		if k.FirstRevision, err = c.firstRevision(ctx); err != nil {
-			return shard.Keyspace{}, err
-		}
+		k.FirstRevision = revision.After(0, c.Clock())
 	}
 	for range idAttempts {
 		v, also := c.view.Load(), store.Txn{If: []store.Compare{sameStates(t.Revision)}}
@@ -154,20 +145,6 @@ func (s Spec) check() error {
 	return nil
 }
 
-// checkUpgraded returns Unsupported for a keyspace with more groups than the cluster version allows. Without
-// the floor, a session or a group can name at most 32 groups.
-func (c *Catalog) checkUpgraded(ctx context.Context, s Spec) error {
-	if s.Groups <= maxOldGroups {
-		return nil
-	}
-	if allowed, err := c.Allows(ctx, clusterversion.ManyGroups); err != nil || allowed {
-		return err
-	}
-	e := clusterversion.ManyGroups.Refusal()
-	e.Keyspace = s.Name
-	return advice.Format("%v, or at most %d groups", advice.Upgrade(), maxOldGroups).On(e)
-}
-
 // checkLeaderZone returns an error unless a keyspace may prefer the zone, or the zone is "".
 func (c *Catalog) checkLeaderZone(ctx context.Context, keyspace string, mode store.Mode, zone string) error {
 	if zone == "" {
@@ -175,9 +152,6 @@ func (c *Catalog) checkLeaderZone(ctx context.Context, keyspace string, mode sto
 	}
 	if mode != store.CP {
 		return &store.Error{Code: store.Unsupported, Keyspace: keyspace, Msg: "an ap keyspace has no leaders", Try: "no leader zone, or a cp keyspace"}
-	}
-	if allowed, err := c.Allows(ctx, clusterversion.LeaderZone); err != nil || !allowed {
-		return cmp.Or(err, error(clusterversion.LeaderZone.Refusal()))
 	}
 	c.Sync(ctx) // the zone's first node may have just joined
 	zones, try := c.Topology().Zones(), "start the nodes with kvnode --zone"
@@ -188,17 +162,6 @@ func (c *Catalog) checkLeaderZone(ctx context.Context, keyspace string, mode sto
 		try = "one of the zones " + strings.Join(zones, ", ")
 	}
 	return &store.Error{Code: store.Invalid, Keyspace: keyspace, Msg: fmt.Sprintf("no node is in the zone %.64q", zone), Try: try}
-}
-
-// checkQuota returns Unsupported for a quota other than 0 if some node may not enforce it.
-func (c *Catalog) checkQuota(ctx context.Context, quota uint64) error {
-	if quota == 0 {
-		return nil
-	}
-	if allowed, err := c.Allows(ctx, clusterversion.Quotas); err != nil || allowed {
-		return err
-	}
-	return clusterversion.Quotas.Refusal()
 }
 
 // Settings has the settings of a keyspace that change in place. Zero fields stay as they are.
@@ -230,19 +193,10 @@ func (c *Catalog) checkSettings(ctx context.Context, k shard.Keyspace, s Setting
 	if err == nil && s.LeaderZone != nil {
 		err = c.checkLeaderZone(ctx, k.Name, k.Mode, *s.LeaderZone)
 	}
-	if err == nil && s.Quota != nil {
-		err = c.checkQuota(ctx, *s.Quota)
-	}
-	if err != nil || s.W == store.WDefault && s.ReadOnly == nil {
-		return err
-	}
-	if s.W != store.WDefault && k.Mode == store.CP {
+	if err == nil && s.W != store.WDefault && k.Mode == store.CP {
 		return hint.WNeedsAP.On(&store.Error{Code: store.Unsupported, Keyspace: k.Name, Msg: "w belongs to ap keyspaces: cp always writes to a majority"})
 	}
-	if allowed, err := c.Allows(ctx, clusterversion.Migrations); err != nil || allowed {
-		return err
-	}
-	return clusterversion.Migrations.Refusal()
+	return err
 }
 
 // changeKeyspace passes the record of a keyspace to change, and writes it if change returns true. It

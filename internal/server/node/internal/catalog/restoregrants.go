@@ -32,7 +32,7 @@ func (v *view) activeRoles() (roles []auth.Role) {
 func (c *Catalog) ActiveRoles() []auth.Role { return c.view.Load().activeRoles() }
 
 // RestoreGrants does for the keyspaces that were restored from this cluster's backup what Publish does for one.
-// A client or a node of release 0.3.0 has left their grants dormant.
+// Catalogs in which release 0.3.0 has restored them have their grants dormant.
 func (c *Catalog) RestoreGrants(ctx context.Context, r AccessRestore) error {
 	ids, err := c.grantedKeyspaces(ctx, r)
 	if err != nil {

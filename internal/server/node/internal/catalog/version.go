@@ -3,25 +3,10 @@ package catalog
 import (
 	"context"
 	"errors"
-	"slices"
 	"strconv"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
-	"github.com/dialkv/dialkv/internal/sys/sleep"
-	"github.com/dialkv/dialkv/store"
 )
-
-// Version returns the version of the cluster, as this node knows it. The majority may have a higher one.
-func (c *Catalog) Version() clusterversion.Version { return c.Step().Version() }
-
-// Allows reports whether the version of the cluster allows f. It asks the majority before it says no.
-func (c *Catalog) Allows(ctx context.Context, f clusterversion.Feature) (bool, error) {
-	if c.Version().Allows(f) {
-		return true, nil
-	}
-	step, err := c.ReadStep(ctx)
-	return step.Version().Allows(f), err
-}
 
 // Step returns the step of an upgrade that the nodes must take, as this node knows it.
 func (c *Catalog) Step() clusterversion.Step { return c.view.Load().step }
@@ -55,33 +40,12 @@ func (c *Catalog) RaiseStep(ctx context.Context, step clusterversion.Step) error
 	return err
 }
 
-// decodeStep decodes a record, which is a decimal number, or nil in a cluster of the first version. Like
-// every release it returns at most the last step that it knows, so an upgrade to a later one waits for it.
+// decodeStep decodes a record, which is a decimal number, or nil in a new catalog and in one of cluster version 1.
+// It returns at most the last step that this release knows, so an upgrade to a later one waits for this node.
 func decodeStep(b []byte) (clusterversion.Step, error) {
 	if b == nil {
 		return clusterversion.First.Step(), nil
 	}
 	n, err := strconv.ParseUint(string(b), 10, 8)
 	return min(clusterversion.Step(n), clusterversion.Newest.Step()), err
-}
-
-// MirrorVersion runs until ctx ends, and makes nodes of release 0.3.0 follow the version in their use of
-// the floor. They use it if every node has a record floor-reader/<node>. So this node has its record
-// exactly while the version allows the floor and such nodes can still run. Nothing else reads the records.
-func (c *Catalog) MirrorVersion(ctx context.Context, node string) error {
-	wanted := func() bool { return c.Version() == clusterversion.Floor.Since() }
-	differs := func() bool { return wanted() != slices.Contains(c.view.Load().readers, node) }
-	for c.Await(ctx, differs) {
-		write := store.Command{Op: store.Delete, Key: readerPrefix + node}
-		if wanted() {
-			write.Op = store.Put
-		}
-		limited, cancel := context.WithTimeout(ctx, syncWait)
-		_, _ = c.remote.Write(limited, write) // it is repeated while the record differs
-		cancel()
-		if sleep.For(ctx, syncPause) != nil {
-			break
-		}
-	}
-	return nil
 }

@@ -39,7 +39,6 @@ type layout struct {
 	signing *token.SigningKey
 	step    clusterversion.Step   // of which Topology.Version is the version
 	paused  bool                  // balancing is paused
-	readers []string              // nodes with a record for release 0.3.0: see MirrorVersion
 	backup  time.Time             // when the last recorded backup began; zero without a record
 	gates   map[uint64]logpb.Gate // by keyspace
 	origins map[uint64]bool       // of all keyspaces
@@ -224,8 +223,6 @@ func (l *layout) add(key string, value []byte) error {
 		return err
 	case strings.HasPrefix(key, restoredPrefix): // these keys follow those of the keyspaces
 		l.noteRestored(string(value))
-	case strings.HasPrefix(key, readerPrefix):
-		l.readers = append(l.readers, strings.TrimPrefix(key, readerPrefix))
 	}
 	return nil
 }

@@ -35,8 +35,8 @@ func groupKey(id store.GroupID) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, id.Keyspace), id.Shard)
 }
 
-// Generation returns the generation of a group's data. known is false if the group is not listed, or if an
-// earlier release has added it.
+// Generation returns the generation of a group's data. known is false if the group is not listed, or if its
+// row is from an older release, which stored none.
 func (g Groups) Generation(id store.GroupID) (generation uint64, known bool, err error) {
 	value, _, err := g.space.Get(groupKey(id))
 	if err != nil || len(value) != 8 {

@@ -45,7 +45,7 @@ type Identity struct {
 
 	// Restored reports that the file was missing or damaged, and the identity is that of the row.
 	Restored bool `json:"-"`
-	// hasRow reports that the file was written together with the row. Earlier releases write only the file.
+	// hasRow reports that the file was written together with the row. Directories of older releases lack the row.
 	hasRow bool
 }
 
@@ -134,7 +134,7 @@ func update(e *engine.Engine, change func(*Identity)) error {
 
 const (
 	identityFile = "identity.json"
-	// checksumField is the field of identityFile with the checksum of all others. Earlier releases drop it.
+	// checksumField is the field of identityFile with the checksum of all others. Files of older releases lack it.
 	checksumField = "checksum"
 )
 
@@ -153,7 +153,7 @@ func ReadIdentity(disk vfs.FS, dir string) (Identity, error) {
 	return decode(path, b)
 }
 
-// decode decodes the result of encode, or the file of an earlier release. path is for errors.
+// decode decodes the result of encode, or a file without a checksum. path is for errors.
 func decode(path string, b []byte) (Identity, error) {
 	var id Identity
 	var fields map[string]json.RawMessage

@@ -97,5 +97,5 @@ func load(e *engine.Engine) (Identity, error) {
 	case missing:
 		return Identity{Version: clusterversion.First, Disk: rand.Uint64()}, nil
 	}
-	return file, nil // of an earlier release
+	return file, nil // directories of older releases lack the row
 }

@@ -6,13 +6,11 @@ package gossipkeys
 import (
 	"bytes"
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -21,7 +19,6 @@ import (
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/membership"
-	"github.com/dialkv/dialkv/store"
 )
 
 const (
@@ -136,17 +133,13 @@ func (r *Ring) askAll(ctx context.Context) bool {
 	return answered
 }
 
-// ask returns the gossip keys of another node, or nil if it does not answer. A node of an
-// earlier release has none to give.
+// ask returns the gossip keys of another node, or nil if it does not answer.
 func (r *Ring) ask(ctx context.Context, name string) *kvpb.GossipKeys {
 	admin, err := r.cfg.Admin(name)
 	if err != nil {
 		return nil
 	}
-	resp, err := admin.GossipKeys(ctx, &kvpb.GossipKeysRequest{})
-	if errors.Is(protocol.FromStatus(err), store.Unsupported) {
-		return new(kvpb.GossipKeys)
-	}
+	resp, _ := admin.GossipKeys(ctx, &kvpb.GossipKeysRequest{}) // after an error it has no keys
 	return resp.GetGossip()
 }
 
@@ -213,5 +206,5 @@ func (r *Ring) Warnings() []string {
 	if r.cfg.Certs == nil || r.used.Load() != nil {
 		return nil
 	}
-	return []string{"no node has sent the gossip keys yet, so this one does not gossip; nodes of an earlier release do not send them: copy their " + certs.GossipFile + " to " + r.cfg.Dir}
+	return []string{"no node has sent the gossip keys yet, so this one does not gossip"}
 }

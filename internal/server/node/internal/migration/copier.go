@@ -154,7 +154,8 @@ func (c *copier) round(ctx context.Context, keys keyRange) (_ digest, behind boo
 	}
 	responses, err := c.export(ctx, c.from, keys, func(n uint32, r *kvpb.ExportKeysRequest) string {
 		s := c.sources[n]
-		r.Position, r.Page, r.PageBytes, r.Clears = s.position, s.page, roundBytes/c.from.Groups, true
+		r.Position, r.Page, r.PageBytes = s.position, s.page, roundBytes/c.from.Groups
+		r.Clears = true // nodes of 0.9.0 need this field
 		r.ChangedBytes = roundBytes << min(s.backlogs, maxBacklogs)
 		return s.node
 	})

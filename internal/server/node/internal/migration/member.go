@@ -173,9 +173,6 @@ func exportChanges(v keycopy.View, r *kvpb.ExportKeysRequest, out *kvpb.ExportKe
 		}
 		return true
 	})
-	if len(out.Cleared) > 0 && !r.Clears {
-		return keycopy.ErrGap
-	}
 	return cmp.Or(err, failed)
 }
 

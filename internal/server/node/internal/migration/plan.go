@@ -11,7 +11,6 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/backup"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -35,18 +34,13 @@ func (s *Service) newJob(ctx context.Context, r *kvpb.MigrateRequest) (_ *job, e
 		return nil, errNoCatalog
 	}
 	j := &job{Service: s, topology: s.cfg.Catalog.Topology(), progress: progress{newPhase: make(chan struct{}, 1)}}
-	if !j.topology.Version.Allows(clusterversion.Migrations) {
-		return nil, clusterversion.Migrations.Refusal()
-	}
 	if j.source, err = s.cfg.Catalog.Keyspace(ctx, 0, r.GetName()); err != nil {
 		return nil, err
 	}
 	if backup.IsStaging(r.GetName()) {
 		return nil, catalog.ErrStaging
 	}
-	if j.staging = backup.MigrationName(j.source.Name); !j.topology.Version.Allows(clusterversion.LongCopyNames) {
-		j.staging = backup.MigrationName(fmt.Sprintf("%.*s", backup.StagedName, j.source.Name)) // all nodes must agree on it
-	}
+	j.staging = backup.MigrationName(j.source.Name)
 	if other, _ := j.topology.Keyspace(j.staging); other.Migration != nil {
 		return nil, inProgress(other.Name, other.Migration.Coordinator)
 	}

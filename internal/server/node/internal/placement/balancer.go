@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -149,8 +148,6 @@ func (b *balancerTerm) obstacle(t shard.Topology, statuses map[string]*kvpb.Stat
 		}
 	}
 	switch {
-	case !b.cfg.Catalog.Version().Allows(clusterversion.Balancing): // earlier releases cannot call off a move
-		return "the upgrade is not finished"
 	case b.cfg.inExperiment(): // experiments must show only the effect of their faults
 		return "links are blocked or delayed by injected faults"
 	case len(shard.Repair(t, func(string) bool { return true })) > 0:

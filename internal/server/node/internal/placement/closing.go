@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
@@ -68,7 +67,7 @@ func (c *Controller) closeActorsOnce(ctx context.Context, id store.GroupID, r *a
 	ctx, cancel := context.WithTimeout(ctx, closeWait)
 	defer cancel()
 	k, ok := c.cfg.Catalog.Topology().KeyspaceByID(id.Keyspace)
-	if !ok || k.Durability == store.Memory && !c.cfg.Catalog.Version().Allows(clusterversion.MemoryClosures) {
+	if !ok {
 		return nil
 	}
 	if missing := c.unrecorded(id, r); len(missing) > 0 {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -35,7 +34,7 @@ func (c *Controller) Space(ctx context.Context, t shard.Topology) shard.Space {
 	return spaceOf(c.cfg.statuses(ctx, t))
 }
 
-// spaceOf returns the space that nodes report. Those of releases up to 0.3.0 report none.
+// spaceOf returns the space that nodes report.
 func spaceOf(statuses map[string]*kvpb.StatusResponse) shard.Space {
 	space := shard.Space{Room: make(map[string]uint64), Sizes: make(map[store.GroupID]uint64)}
 	for node, status := range statuses {
@@ -68,9 +67,6 @@ func shortages(t shard.Topology, plan []shard.Relocation) (list []*kvpb.SpaceSho
 // callOffStopped calls off the moves whose target has stopped its copy for lack of space, also those of
 // removals and repairs. The target then deletes the copy.
 func (b *balancerTerm) callOffStopped(ctx context.Context, running []shard.Relocation, statuses map[string]*kvpb.StatusResponse) {
-	if !b.cfg.Catalog.Version().Allows(clusterversion.Balancing) {
-		return // earlier releases cannot call off a move, so the copy waits for space
-	}
 	for _, r := range running {
 		if slices.Contains(statuses[r.To].GetDisk().GetStoppedCopies(), r.Group().String()) {
 			b.record(ctx, "a move is canceled because its target has too little disk space", r, r.CallOff())

@@ -261,7 +261,7 @@ func (h *Host) prepare(id store.GroupID, m shard.Move) (generation uint64, err e
 	if err != nil || known && stored >= m.Generation {
 		return stored, err
 	}
-	// Data of an unknown generation is from an earlier release, which may have joined the current one.
+	// Directories of older releases record no generation. Their data may belong to the current one.
 	if known || m.Recovering {
 		if err := h.deleteData(id); err != nil {
 			return 0, err

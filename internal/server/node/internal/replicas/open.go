@@ -203,7 +203,7 @@ func (m memory) get(memTable uint64, checkCaches bool) (*engine.Engine, error) {
 		return e, nil
 	}
 	var err error
-	// All data is in memory, so a cache gains little. No earlier release ever reads it, so it has no Version.
+	// All data is in memory, so a cache gains little.
 	e, err = engine.Open(engine.Config{Memory: true, MemTable: min(memTable, maxMemTable), Cache: 1 << 20, CheckCaches: checkCaches})
 	return e, err
 }

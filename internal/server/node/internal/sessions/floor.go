@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -40,7 +39,7 @@ const (
 	tidyPeriod = 250 * time.Millisecond
 )
 
-var errNoFloor = &store.Error{Code: store.Unavailable, Msg: "the catalog has no leader, or the upgrade is not finished"}
+var errNoFloor = &store.Error{Code: store.Unavailable, Msg: "the catalog has no leader"}
 
 // Floor returns the entry of a group that the mark in seen stands for. It returns WritesLost if the group's keyspace
 // has lost writes since the receipt in seen.
@@ -72,9 +71,7 @@ func (s *Service) withMark(d token.Deps) token.Deps {
 }
 
 // isCrowded reports whether the entries leave a group or a session little space.
-func (s *Service) isCrowded(d token.Entries) bool {
-	return d.Size().Exceeds(token.Large, s.cfg.Catalog.Version().Allows(clusterversion.ManyGroupDeps))
-}
+func isCrowded(d token.Entries) bool { return d.Size().Bytes > token.Large }
 
 // Shorten reduces the dependencies of a response, so that they do not refill a shortened session. It drops settled entries.
 // If the session (marked) or d already has a mark, or if d is still large, it also replaces the entries in the floor by a mark.
@@ -83,7 +80,7 @@ func (s *Service) Shorten(d token.Deps, marked bool) token.Deps {
 		d.Mark = token.Mark{Epoch: at.Epoch, Revision: min(d.Mark.Revision, at.Revision)}
 	}
 	_, settled := s.deps.progress()
-	if d.Entries = d.Entries.Beyond(settled); marked || !d.Mark.Empty() || s.isCrowded(d.Entries) {
+	if d.Entries = d.Entries.Beyond(settled); marked || !d.Mark.Empty() || isCrowded(d.Entries) {
 		return s.withMark(d)
 	}
 	return d
@@ -102,7 +99,7 @@ func (s *Service) Fit(ctx context.Context, group store.GroupID, proved token.Dep
 		return s.fitAfterRefusal(ctx, group, proved, refusals)
 	}
 	r, ok := s.cfg.Replicas.Find(group)
-	if !ok || group == contract.CatalogGroup || !s.isCrowded(r.Deps().Entries.Join(proved.Entries)) ||
+	if !ok || group == contract.CatalogGroup || !isCrowded(r.Deps().Entries.Join(proved.Entries)) ||
 		proved.Entries.Beyond(r.Deps().Entries).Empty() {
 		return proved, nil
 	}
@@ -197,7 +194,7 @@ func (s *Service) addToFloor(ctx context.Context, d token.Entries, wait time.Dur
 	spilled, mark = inFloor(d, s.cfg.Catalog.Floor())
 	failed := s.spillFailed.Load()
 	paused := wait < floorWait && failed != nil && time.Since(*failed) < spillPause
-	if paused || !s.cfg.Catalog.Version().Allows(clusterversion.Floor) || !s.cfg.Catalog.HasLeader() {
+	if paused || !s.cfg.Catalog.HasLeader() {
 		return spilled, mark, errNoFloor
 	}
 	safe, deleted := s.replicated(ctx, d.Beyond(spilled))
@@ -303,11 +300,11 @@ func (s *Service) relieveCrowded(ctx context.Context) {
 	_, settled := s.deps.progress()
 	for id, r := range s.cfg.Replicas.All() {
 		d := r.Deps()
-		large := s.isCrowded(d.Entries)
+		large := isCrowded(d.Entries)
 		stale := !d.Mark.Empty() && !d.Entries.Within(s.floors.stable.Load().Deps.Entries).Size().IsSmall()
 		if _, ap := r.(replicas.AP); (large || stale) && (ap || r.Status().Role == "leader") {
 			crowded[id] = r
-			if rest := d.Entries.Beyond(settled).Beyond(s.cfg.Catalog.Floor().Deps.Entries); s.isCrowded(rest) {
+			if rest := d.Entries.Beyond(settled).Beyond(s.cfg.Catalog.Floor().Deps.Entries); isCrowded(rest) {
 				all = append(all, rest)
 			}
 		}

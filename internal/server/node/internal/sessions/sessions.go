@@ -18,7 +18,6 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -37,8 +36,6 @@ const (
 	// compactSettleRate is how many groups compactions may ask that in a second, and at once. A cp group
 	// syncs the disks of all members for it, so beyond this rate the floor is cheaper.
 	compactSettleRate = 256
-	// nearlyFull is the size of dependencies that leaves a token little room for others.
-	nearlyFull = token.MaxBytes * 3 / 4
 	// checkWait limits the check of a session.
 	checkWait = 500 * time.Millisecond
 	// maxSmallCluster is the number of nodes up to which each one tracks the floor on its own. That keeps
@@ -109,15 +106,10 @@ func (s *Service) isLarge() bool { return len(s.cfg.Catalog.Topology().Nodes) > 
 
 // Compact returns the part of seen that a session need not keep, if it adds the mark and the receipts. It drops
 // only entries that a member holds, and those of deleted keyspaces. The session must learn of the others.
-// A client that cannot renew a receipt gets one only if its token would have no room otherwise.
-func (s *Service) Compact(ctx context.Context, seen token.Deps, renews bool) (drop, add token.Deps) {
+func (s *Service) Compact(ctx context.Context, seen token.Deps) (drop, add token.Deps) {
 	slow := s.slowNodes()
 	floor := s.cfg.Catalog.Floor() // before the survey, so that the receipts are older than any later loss
 	v := s.locate(ctx, seen.Entries, locateWait)
-	wanted := renews || unsynced(s.cfg.Catalog.Topology(), seen.Entries).Size().Bytes > nearlyFull
-	if !wanted || !s.cfg.Catalog.Version().Allows(clusterversion.Receipts) {
-		maps.DeleteFunc(v.groups, func(_ store.GroupID, f *finding) bool { return f.durability != store.Fsync })
-	}
 	s.ask(ctx, v, slow, (*finding).isHeld)
 	held := v.where(func(f *finding) bool { return f.isHeld() && f.durability == store.Fsync })
 	volatile := v.where((*finding).isHeld).Beyond(held) // never settles for a session

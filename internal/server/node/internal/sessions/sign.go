@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
@@ -17,7 +16,7 @@ import (
 // createKey returns once the catalog has a signing key, or ctx ends.
 func (s *Service) createKey(ctx context.Context) error {
 	c := s.cfg.Catalog
-	for c.Await(ctx, func() bool { return c.Version().Allows(clusterversion.Signatures) }) && c.SigningKey() == nil {
+	for c.Await(ctx, func() bool { return c.Recorded() > 0 }) && c.SigningKey() == nil {
 		if _, leads := s.cfg.Replicas.Leader(contract.CatalogGroup); leads {
 			limited, cancel := context.WithTimeout(ctx, floorWait)
 			_ = c.CreateSigningKey(limited) // the loop tries again

@@ -7,10 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
-	"github.com/dialkv/dialkv/internal/protocol"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/store"
@@ -29,8 +26,6 @@ const (
 	locateWait = 250 * time.Millisecond
 	// sharedPause is the least time between two shared questions to a node, so that one answer covers more writes.
 	sharedPause = 500 * time.Microsecond
-	// noKey sorts before every key.
-	noKey = "\x00"
 )
 
 // peerState is the state of this node's questions to another node.
@@ -80,9 +75,7 @@ func (s *Service) askShared(ctx context.Context, node string, d token.Entries) (
 	p := s.peer(node)
 	time.Sleep(sharedPause - time.Since(p.lastSharedAt))
 	// The next writes probably depend on the groups of recent questions again, and one call covers them all.
-	if s.cfg.Catalog.Version().Allows(clusterversion.Holdings) {
-		d = d.Join(p.lastShared.Within(proved))
-	}
+	d = d.Join(p.lastShared.Within(proved))
 	_, err := s.holdings(ctx, node, d)
 	p.lastShared = d
 	p.lastSharedAt = time.Now()
@@ -93,10 +86,6 @@ func (s *Service) askShared(ctx context.Context, node string, d token.Entries) (
 // holdings compares the replicas of another node with d. It notes all that they hold as proved, which
 // usually includes what the next writes depend on.
 func (s *Service) holdings(ctx context.Context, node string, d token.Entries) (rpc.Holdings, error) {
-	ask := s.cfg.Pool.Holdings
-	if !s.cfg.Catalog.Version().Allows(clusterversion.Holdings) {
-		ask = s.readHoldings
-	}
 	p, asked, done := s.peer(node), time.Now(), make(chan struct{})
 	ctx, cancel := context.WithTimeout(ctx, p.patience())
 	defer cancel()
@@ -106,7 +95,7 @@ func (s *Service) holdings(ctx context.Context, node string, d token.Entries) (r
 		defer close(done)
 		ctx, cancel := context.WithTimeout(ctx, lateWait)
 		defer cancel()
-		if held, err = ask(ctx, node, d); err == nil {
+		if held, err = s.cfg.Pool.Holdings(ctx, node, d); err == nil {
 			p.latency.Store(int64(time.Since(asked)))
 		} else {
 			p.latency.Store(0)
@@ -132,31 +121,6 @@ func (s *Service) noteHeld(held rpc.Holdings) {
 		}
 	}
 	s.deps.prove(token.JoinAll(all))
-}
-
-// readHoldings is holdings for a cluster version without that call. It reads from each replica.
-func (s *Service) readHoldings(ctx context.Context, node string, d token.Entries) (rpc.Holdings, error) {
-	kv, err := s.cfg.Pool.KV(node)
-	if err != nil {
-		return nil, err
-	}
-	held := make(rpc.Holdings)
-	for group := range d.Groups() {
-		r, err := kv.Read(ctx, &kvpb.ReadRequest{
-			KeyspaceId: group.Keyspace, Shard: group.Shard, Key: noKey, To: noKey + noKey, Limit: 1, Level: store.Eventual.String(),
-		})
-		if err != nil {
-			return held, protocol.FromStatus(err)
-		}
-		if current, err := token.EntriesOf(group, r.GetEntry()); err == nil && r.GetError() == nil {
-			h := token.Holding{Current: r.GetEntry(), Lacks: d.Beyond(current).Of(group)}
-			if d.WithoutRestored(current).Of(group) == nil {
-				h.Lacks, h.Lost = d.Of(group), true
-			}
-			held[group] = h
-		}
-	}
-	return held, nil
 }
 
 // nodeAnswer is the outcome of a question to a node. A node that has not answered holds nothing.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/rpc"
@@ -36,9 +35,6 @@ func (s *Service) Vouch(groups []store.GroupID) rpc.Evidence {
 
 // askPeersToVouch asks all other nodes for evidence in the background. Concurrent writes share the calls.
 func (s *Service) askPeersToVouch(d token.Entries) {
-	if !s.cfg.Catalog.Version().Allows(clusterversion.Holdings) {
-		return
-	}
 	for _, node := range s.otherNodes() {
 		s.peer(node).vouches.add(d, func(token.Entries, error) {})
 	}

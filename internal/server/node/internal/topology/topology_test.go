@@ -47,7 +47,7 @@ func TestRefreshAddsTheCatalogsKeyspaceAndItsLeader(t *testing.T) {
 	}
 	defer stage.Start(t.Context(), nil, h.System().Run).Stop()
 	v := New(Config{
-		Node: "n1", Cluster: "cluster", Epoch: 7, Catalog: catalog.New(h.System(), nil), Version: clusterversion.NewLocal(2),
+		Node: "n1", Cluster: "cluster", Epoch: 7, Catalog: catalog.New(h.System(), nil), Version: clusterversion.NewLocal(clusterversion.Oldest),
 		Replicas: h, Book: peers.NewBook(), Refreshed: func() {},
 	})
 	if got := v.Get(); got.Node != "n1" || len(got.Keyspaces) > 0 {
