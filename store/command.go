@@ -40,8 +40,7 @@ const (
 	CloseSession
 	// DeletePrefix removes the keys of the group that begin with Prefix, at one revision. It may stop
 	// at a limit, after the first keys in order, and then sets Result.More. If it has a Txn, that has
-	// only comparisons, and unless all of them hold the command is Conflict. cp only. It is Unsupported
-	// at cluster version 1.
+	// only comparisons, and unless all of them hold the command is Conflict. cp only.
 	DeletePrefix
 	// SetTTL makes Key expire after TTL, in place of its TTL or lease. It is a write of the value that
 	// the key has, so the key gets a new revision and version. If the key is absent, nothing changes,
@@ -71,9 +70,6 @@ var opNames = names[Op]{
 func (o Op) String() string { return opNames.format(o, "op") }
 
 // Command is one write to one group.
-//
-// On cp these are Unsupported at cluster version 1: SetTTL, RemoveTTL, KeepTTL, the
-// TTL of an Increment or a Step, and more than MaxSteps steps or comparisons.
 type Command struct {
 	Op    Op
 	Key   string
@@ -103,12 +99,11 @@ type Command struct {
 	// Prefix selects the keys of a DeletePrefix. It is not empty.
 	Prefix string
 	// Enqueue makes a Put with IfAbsent ask for Result.Ahead. The keys that differ from Key only after its last slash
-	// form a queue, in the order in which they were created. The caller needs permission to read them. Once the upgrade
-	// of the cluster is finished, the lease for TTL outlives the key, like one of a Grant.
+	// form a queue, in the order in which they were created. The caller needs permission to read them. The lease for TTL
+	// outlives the key, like one of a Grant.
 	Enqueue bool
 	// InheritExpiry makes a Put keep the expiry time of the values that it supersedes, or of the key's other values
-	// if those are gone. It is Conflict if the key is absent. TTL then applies only at nodes of earlier releases,
-	// which ignore this field. For lww and siblings keyspaces.
+	// if those are gone. It is Conflict if the key is absent. TTL is then ignored. For lww and siblings keyspaces.
 	InheritExpiry bool
 	// Owner is the user to whom the session or the lease of the command belongs; nodes set it. cp only.
 	Owner string
@@ -191,7 +186,7 @@ const (
 
 	// TargetDeleted is the revision that deleted an absent key last, and takes only Less. So a key that was
 	// absent at revision R has not been written since if this is less than R+1. The comparison does not hold
-	// if the key exists, or if the group's history of changes cannot tell. It needs cluster version 3.
+	// if the key exists, or if the group's history of changes cannot tell.
 	TargetDeleted
 )
 
@@ -235,7 +230,7 @@ type StepResult struct {
 	Revision uint64 // the key's last write for a Get, and the transaction's revision for a write
 	Replaced uint64 // of a write: the revision it replaced, 0 if there was none
 	// Remaining is, of a Get, how long the key has left: 0 without a TTL or a lease, else at least a
-	// millisecond. Nodes of earlier releases leave it 0.
+	// millisecond.
 	Remaining time.Duration
 }
 
@@ -414,7 +409,7 @@ type Result struct {
 	More    bool   // of a DeletePrefix: keys are left, and another command must delete them
 
 	// Queued reports that Ahead is known. It is false unless the command has Enqueue, and also if the key is
-	// gone already, if its queue has more than about 80,000 keys, or if the node runs an earlier release.
+	// gone already, or if its queue has more than about 80,000 keys.
 	Queued bool
 	// Ahead is the key just before the new one in its queue, at some time after the write. It is "" if the new
 	// key was the first.

@@ -24,6 +24,6 @@ const (
 	MinKeyTTL = time.Millisecond           // of a key
 	MaxKeyTTL = 100 * 365 * 24 * time.Hour // of a key
 
-	MinTTL = 100 * time.Millisecond // of a lease, and of a key at nodes of earlier releases
-	MaxTTL = 365 * 24 * time.Hour   // of a lease, and of a key at nodes of earlier releases
+	MinTTL = 100 * time.Millisecond // of a lease
+	MaxTTL = 365 * 24 * time.Hour   // of a lease
 )

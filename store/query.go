@@ -22,28 +22,26 @@ type Query struct {
 	// the limit.
 	KeysOnly, Count bool
 	// CountStep above zero divides a count into pages, whose counts add up to that of the range. A
-	// page counts at most so many items, and fewer if that takes long. Nodes of earlier releases
-	// ignore it, and count the whole range.
+	// page counts at most so many items, and fewer if that takes long.
 	CountStep uint32
 	// Page is the Next of an earlier page of the same query. The node that served that page continues on the same view.
 	// If it no longer has the view, the response is Compacted; a page of another query is Invalid.
 	Page string
 	// LastPage says that the caller needs no more than Limit items. A page that has so many has no
-	// Next, and the node keeps no view for it. Nodes of earlier releases ignore it.
+	// Next, and the node keeps no view for it.
 	LastPage bool
 	// PageBytes, if it is not 0, lowers the size at which a page ends early from 1 MiB. A page has at least one item.
 	// On a first page it also makes the node keep the view for ten minutes between pages, because the caller's link
-	// may be slow. A read of one key fails with TooLarge if its item is larger. Nodes of earlier releases ignore it.
+	// may be slow. A read of one key fails with TooLarge if its item is larger.
 	PageBytes uint32
 	// Hold, together with Page, renews or releases the view instead of reading items. The Go client's scans use it.
-	// Releases up to 0.8.0 ignore it, and read the page.
 	Hold Hold
 	// Reader identifies the client of a first page, so that the scans of one client cannot displace those of all others.
 	// The Go client sets it.
 	Reader uint64
 	// Candidate names a key of the queue that has Prefix: see Command.Enqueue. The page may then omit all keys
 	// except this one and the one ahead of it. It requires KeysOnly, a Limit above 1, and no other bounds.
-	// Nodes of earlier releases and ap keyspaces ignore it.
+	// An ap keyspace ignores it.
 	Candidate string
 	// Leases reads the leases of the group in place of keys, in the order of their IDs. cp only.
 	Leases bool
@@ -97,8 +95,7 @@ type Item struct {
 	Lease    uint64    // cp: the lease it is attached to, 0 if none
 	Siblings []Sibling // only if the query asked for them
 	// Remaining is how long each of Values will live, by the clock of the node that responds: 0 without a TTL, else at
-	// least a millisecond. It is nil if no value has a TTL. On cp it is the time of the key's lease, which nodes of
-	// earlier releases leave out.
+	// least a millisecond. It is nil if no value has a TTL. On cp it is the time of the key's lease.
 	Remaining []time.Duration
 }
 

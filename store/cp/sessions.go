@@ -23,7 +23,7 @@ const (
 )
 
 // sessionTable closes the write sessions that clients have left behind. It runs on the leader, and only proposes
-// the command with which a client closes a session, so replicas of all releases stay equal. A client that still uses a
+// the command with which a client closes a session. A client that still uses a
 // closed session gets SessionExpired, and its write is not applied.
 type sessionTable struct {
 	janitor *janitor

@@ -306,7 +306,7 @@ func hasTTL(s store.Step) bool { return s.TTL > 0 }
 // A node checks the owner of a session or a lease before it proposes a command. That is safe because
 // an owner never changes, and because an ID is the revision that created it: an ID up to the current
 // revision is never given out again. A higher ID is refused, since another user may get it before the
-// command is applied. The state machine checks nothing, so replicas of all releases stay equal.
+// command is applied. The state machine checks nothing.
 
 // SessionOwner returns to whom a write session belongs, or "" if it is not known. Use
 // ConfirmedSessionOwner to check rights.

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -176,30 +177,32 @@ func TestLargeValueWithoutALinkIsReadAndReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer e.Close()
-	s, err := load(e.Space(store.GroupID{Keyspace: 7}, 'a'), 1<<20, 0)
+	old := causal.Sibling{Dot: causal.Dot{Actor: 8, N: 1}, Stamp: 1, Value: bytes.Repeat([]byte("a"), engine.LargeValue)}
+	space := e.Space(store.GroupID{Keyspace: 7}, 'a')
+	b := space.Batch()
+	defer b.Close()
+	b.Set([]byte{rowKey, 'k'}, codec.AppendSiblings(nil, []causal.Sibling{old}))
+	if err := b.Commit(true); err != nil {
+		t.Fatal(err)
+	}
+	s, err := load(space, 1<<20, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := func(value []byte) {
 		t.Helper()
-		if err := s.commit(true); err != nil {
-			t.Fatal(err)
-		}
 		s.begin()
 		if got, err := s.siblings("k"); err != nil || len(got) != 1 || !bytes.Equal(got[0].Value, value) {
 			t.Fatalf("got %d siblings and %v, want the value of %c", len(got), err, value[0])
 		}
 	}
-	old := causal.Sibling{Dot: causal.Dot{Actor: 8, N: 1}, Stamp: 1, Value: bytes.Repeat([]byte("a"), engine.LargeValue)}
-	s.begin()
-	s.batch.Set([]byte{rowKey, 'k'}, codec.AppendSiblings(nil, []causal.Sibling{old}))
 	want(old.Value)
 
 	next := &codec.Entry{Key: "k", Write: causal.Write{
 		Dot: causal.Dot{Actor: 5, N: 1}, Stamp: 2, Supersedes: []causal.Dot{old.Dot}, Value: bytes.Repeat([]byte("b"), engine.LargeValue),
 	}}
 	next.Encode()
-	if err := s.apply(next); err != nil {
+	if err := errors.Join(s.apply(next), s.commit(true)); err != nil {
 		t.Fatal(err)
 	}
 	want(next.Value)

@@ -233,7 +233,7 @@ func (s *state) loadSessions(view *engine.View) error {
 }
 
 const (
-	// A client of an earlier release keeps an idle session, and its next write fails if the session has
+	// A caller may keep an idle session, and its next write fails if the session has
 	// ended. So sessionLife takes the place of sessionIdle while a group has at most fewSessions.
 	sessionLife = 7 * 24 * sessionIdle
 	fewSessions = MaxSessions / 16

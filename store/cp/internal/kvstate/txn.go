@@ -127,7 +127,7 @@ func (p *simulation) step(s *logpb.Step) (refused *logpb.Answer) {
 			return refused
 		}
 		k.value, k.size, k.isSet = total, len(total), true
-		p.written += len(s.Key) // not the sum, so that no transaction of an earlier release is refused
+		p.written += len(s.Key) // not the sum, which would refuse stored log entries that other replicas have applied
 		return p.write(s, k)
 	case logpb.Command_OP_PUT:
 		k.value, k.size, k.isSet = s.Value, len(s.Value), true

@@ -55,7 +55,7 @@ func (t *tx) writeKey(c *logpb.Command, v value) *logpb.Answer {
 	}
 	w := t.newWriter(c, 1)
 	answer := w.write(step, was, v).answer(w.revision)
-	if c.Grant && w.made != nil {
+	if c.Grant && w.made != nil { // log entries of cluster versions 1 and 2 lack Grant
 		w.made.Own = false
 		t.allowExtension(w.made, c)
 	}
