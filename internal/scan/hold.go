@@ -104,24 +104,10 @@ func (h *Holder) renew() {
 }
 
 // HoldQuery returns the query that applies hold to the view of a page token, and false if next is no token.
-//
-// Releases up to 0.8.0 ignore Hold and read a page, so the position makes that page have the same effect. A renewal reads
-// the first item of the range, which is not its last. A release reads beyond the end, which finishes the scan.
 func HoldQuery(q store.Query, next string, hold store.Hold) (store.Query, bool) {
-	const belowAllKeys, aboveAllKeys = "\x00", "\xff" // keys are UTF-8
-	at, err := token.ParsePage(next)
-	if err != nil {
+	if _, err := token.ParsePage(next); err != nil {
 		return q, false
 	}
-	at.Key = belowAllKeys
-	if (hold == store.HoldRelease) != RangeOf(q).Reverse {
-		at.Key = aboveAllKeys
-	}
-	q.Page, q.Hold, q.LastPage = at.Encode(), hold, false
-	if q.Count {
-		q.CountStep = 1
-	} else {
-		q.Limit = 1
-	}
+	q.Page, q.Hold, q.LastPage = next, hold, false
 	return q, true
 }
