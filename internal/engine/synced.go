@@ -26,7 +26,7 @@ const (
 	// the size of a sector, which disks write as a whole or not at all.
 	syncedFile = "wal.sum"
 	syncedSize = 512
-	// lengthsFile is the syncedFile of earlier releases. Its lines have no checksums.
+	// lengthsFile is the syncedFile in data directories of early releases. Its lines have no checksums.
 	lengthsFile = "logs.sum"
 	// maxRecordedLogs fit into syncedFile. Pebble needs no more than maxTables logs at a time.
 	maxRecordedLogs = 12

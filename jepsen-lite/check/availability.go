@@ -19,13 +19,13 @@ type Row struct {
 	Keyspace string `json:"keyspace"`
 	Op       string `json:"op"`
 	Level    string `json:"level"` // asked for; empty for writes
-	Phase    string `json:"phase"` // before, during, changing or after; see Availability
+	Phase    string `json:"phase"` // before, during, changing or after; see availabilityOf
 	Ops      int    `json:"ops"`
 	OK       int    `json:"ok"`
 }
 
-// Table has the availability of each kind of call, and the time of the recovery.
-type Table struct {
+// availabilityTable has the availability of each kind of call, and the time of the recovery.
+type availabilityTable struct {
 	Rows []Row
 	// Recovery is the time from the beginning of the last heal until every kind of call that had failed
 	// during a fault succeeded again. Recovered is false if there was no fault or none of the calls
@@ -34,17 +34,17 @@ type Table struct {
 	Recovered bool
 }
 
-func (t Table) recoveryMS() *int64 {
+func (t availabilityTable) recoveryMS() *int64 {
 	if !t.Recovered {
 		return nil
 	}
 	return new(t.Recovery.Milliseconds())
 }
 
-// Availability counts the served calls per node, side, kind, level and phase. The phase of a call is during if it
+// availabilityOf counts the served calls per node, side, kind, level and phase. The phase of a call is during if it
 // began and completed while one fault was in force, and changing if it overlaps an injection or a heal. The other
 // calls are before or after the first fault.
-func Availability(h *history.History) Table {
+func availabilityOf(h *history.History) availabilityTable {
 	rows, faults := map[Row]*Row{}, placeFaults(h)
 	for i := range h.Ops {
 		op := &h.Ops[i]
@@ -60,7 +60,7 @@ func Availability(h *history.History) Table {
 			row.OK++
 		}
 	}
-	t := Table{Rows: make([]Row, 0, len(rows))}
+	t := availabilityTable{Rows: make([]Row, 0, len(rows))}
 	for _, row := range rows {
 		t.Rows = append(t.Rows, *row)
 	}

@@ -131,7 +131,7 @@ func TestRoamingClientsHaveRowsOfTheirOwn(t *testing.T) {
 
 func TestRecoveryCountsFromTheBeginningOfTheHeal(t *testing.T) {
 	h := withFaults(t, "cp", acrossAPartition, linesOfFault("partition", "n1|n2,n3", 10, 40, `,"since":12,"until":24`))
-	if table := Availability(h); !table.Recovered || table.Recovery != 4*time.Millisecond {
+	if table := availabilityOf(h); !table.Recovered || table.Recovery != 4*time.Millisecond {
 		t.Errorf("%t after %v", table.Recovered, table.Recovery)
 	}
 }

@@ -126,11 +126,6 @@ func transactionSession(op *history.Op) string {
 	return "process " + strconv.Itoa(op.Process)
 }
 
-// Isolation is IsolationWithin with a timeout of 10 seconds.
-func Isolation(txns []isolation.Transaction, level isolation.Level) Result {
-	return IsolationWithin(txns, level, 0)
-}
-
 // IsolationWithin returns the result of checking transactions for an isolation level. The verdict is Pass
 // only if an order of them was found and replayed, and Unknown if the search for it has not ended within the
 // timeout. A timeout of 0 means 10 seconds.

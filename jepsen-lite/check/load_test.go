@@ -64,11 +64,11 @@ func TestOrderHasNoPlaceForWhatBreaksIt(t *testing.T) {
 	for name, lost := range map[string]bool{"good": false, "stale-read": true} {
 		h := readText(t, string(fixtures(t)[name]))
 		rep := Run(h, Options{Floor: new(int)})
-		keyspace, key, ok := Focus(h, rep)
+		keyspace, key, ok := focus(h, rep)
 		if !ok {
 			t.Fatal("no key")
 		}
-		o := OrderOf(h, keyspace, key, nil)
+		o := orderOf(h, keyspace, key, nil)
 		if len(o.Points) == 0 || (len(o.Lost) > 0) != lost {
 			t.Errorf("%s: %d points, lost %v", name, len(o.Points), o.Lost)
 		}

@@ -29,11 +29,11 @@ func (rep Report) Linearization(h *history.History) (order Order, ok bool) {
 			return verdict.Result{}
 		})
 	}
-	keyspace, key, ok := Focus(h, rep)
+	keyspace, key, ok := focus(h, rep)
 	if !ok {
 		return Order{}, false
 	}
-	return OrderOf(h, keyspace, key, res.evidence()), true
+	return orderOf(h, keyspace, key, res.evidence()), true
 }
 
 func (rep Report) linearizable() (Result, bool) {
@@ -53,9 +53,9 @@ func (res Result) evidence() []int64 {
 	return res.Witness
 }
 
-// Focus returns the cp key that is the most useful one to display: the key of linearizable's
+// focus returns the cp key that is the most useful one to display: the key of linearizable's
 // witness, or else the key with the most operations. ok is false if there are no cp keys.
-func Focus(h *history.History, rep Report) (keyspace, key string, ok bool) {
+func focus(h *history.History, rep Report) (keyspace, key string, ok bool) {
 	res, _ := rep.linearizable()
 	for i := len(h.Ops) - 1; i >= 0; i-- { // the wrong operation is the last one
 		if op := &h.Ops[i]; op.Key != "" && slices.Contains(res.evidence(), op.ID) {
@@ -98,10 +98,10 @@ type Order struct {
 	picture linear.Picture
 }
 
-// OrderOf searches for the longest order within a work limit. witness has the op ids of a
+// orderOf searches for the longest order within a work limit. witness has the op ids of a
 // violation. Of a key with many operations, only the part around them is searched, or the beginning
 // if there are none. Of a restored keyspace, one timeline is searched.
-func OrderOf(h *history.History, keyspace, key string, witness []int64) Order {
+func orderOf(h *history.History, keyspace, key string, witness []int64) Order {
 	epochs, timeline := epoch.New(h), keyspace
 	if timelines, undivided := epochs.Timelines(); undivided == nil {
 		h, timeline = timelines, epochs.TimelineOf(timelines, keyspace, witness)

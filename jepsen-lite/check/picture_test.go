@@ -21,7 +21,7 @@ func TestExcerptShowsTheViolationOfTheWitness(t *testing.T) {
 		rows = append(rows, fmt.Sprintf("a %d-%d put x v%d", 4*round+1, 4*round+2, round), fmt.Sprintf("b %d-%d get x v%d", 4*round+3, 4*round+4, seen))
 	}
 	h := checktest.Script(t, "cp", strings.Join(rows, "\n"))
-	if order := OrderOf(h, "ks", "x", []int64{29, 31, 32}); !slices.Equal(order.Lost, []int64{32}) {
+	if order := orderOf(h, "ks", "x", []int64{29, 31, 32}); !slices.Equal(order.Lost, []int64{32}) {
 		t.Errorf("the order ends at %v, want the second stale read", order.Lost)
 	}
 }

@@ -181,7 +181,7 @@ func TestReadDuringARestoreIsReportedAsSkipped(t *testing.T) {
 
 func TestOrderOfARestoredKeyHasOneTimeline(t *testing.T) {
 	h := checktest.Script(t, "cp", setBack+`a 21-22 get x 1 rev=1`)
-	if order := OrderOf(h, "ks", "x", nil); len(order.Lost) > 0 || len(order.Points) != 2 {
+	if order := orderOf(h, "ks", "x", nil); len(order.Lost) > 0 || len(order.Points) != 2 {
 		t.Errorf("the order has %v, and lacks %v", order.Points, order.Lost)
 	}
 }

@@ -104,7 +104,7 @@ const nothingCompared = "nothing was compared"
 func run(h *history.History, o Options) Report {
 	s := newSuite(h, o)
 	rec := s.whole
-	table := Availability(rec.History)
+	table := availabilityOf(rec.History)
 	rep := Report{
 		Availability: table.Rows, RecoveryMS: table.recoveryMS(),
 		Operations: outcomesOf(h.BeforeLiveness()), Latency: latencies(rec.History), Staleness: []Ages{},

@@ -268,7 +268,7 @@ func TestAvailability(t *testing.T) {
 	text += `{"seq":10,"t_ns":10000000,"type":"fault","fault":"partition","phase":"begin","detail":"n1,n2|n3"}
 {"seq":30,"t_ns":30000000,"type":"fault","fault":"partition","phase":"end"}
 `
-	table := Availability(readText(t, text))
+	table := availabilityOf(readText(t, text))
 	got := map[string][2]int{}
 	for _, r := range table.Rows {
 		got[r.Node+" "+r.Side+" "+r.Op+" "+r.Level+" "+r.Phase] = [2]int{r.Ops, r.OK}

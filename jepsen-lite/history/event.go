@@ -95,7 +95,8 @@ type Call struct {
 	// Volatile means that the faults of the run may lose acknowledged writes of the keyspace. A client
 	// drops such writes from its session at a time that the history does not show.
 	Volatile bool `json:"volatile,omitempty"`
-	// NoFloor means that the Client uses more than 32 groups, and that the cluster was not known to be past version 1.
+	// NoFloor means that the Client uses more groups than cluster version 1 could order. Only histories of releases up
+	// to 0.9.0 have it.
 	NoFloor bool `json:"no_floor,omitempty"`
 	// Via is watch, scan or count if a get began with such a call in its session, which may have shown the value.
 	Via string `json:"via,omitempty"`

@@ -231,7 +231,7 @@ func TestEmptyHistoryIsInvalid(t *testing.T) {
 }
 
 func TestLineLimit(t *testing.T) {
-	if _, err := Read(io.LimitReader(endless{}, MaxLine+100)); err == nil || !strings.Contains(err.Error(), "longer than") {
+	if _, err := Read(io.LimitReader(endless{}, maxLine+100)); err == nil || !strings.Contains(err.Error(), "longer than") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -13,8 +13,8 @@ import (
 // Limits for the histories that the readers accept. An error for input beyond a limit is a
 // store.TooLarge.
 const (
-	MaxLine   = 32 << 20 // bytes in a line; enough for a page of large siblings, escaped
-	MaxEvents = 4 << 20  // lines, including blank ones
+	maxLine   = 32 << 20 // bytes in a line; enough for a page of large siblings, escaped
+	maxEvents = 4 << 20  // lines, including blank ones
 
 	maxDepth    = 100     // arrays and objects inside each other
 	maxElements = 1 << 20 // elements of all arrays of a line

@@ -45,8 +45,8 @@ func (s *splitter) line() (text []byte, whole bool, err error) {
 		part, err := s.in.ReadSlice('\n')
 		s.buf = append(s.buf, part...)
 		switch {
-		case len(s.buf) > MaxLine:
-			return nil, false, tooLarge("longer than %d bytes", MaxLine)
+		case len(s.buf) > maxLine:
+			return nil, false, tooLarge("longer than %d bytes", maxLine)
 		case err == nil:
 			return bytes.TrimSuffix(s.buf[:len(s.buf)-1], []byte("\r")), true, nil
 		case errors.Is(err, bufio.ErrBufferFull):
@@ -62,7 +62,7 @@ func (s *splitter) line() (text []byte, whole bool, err error) {
 // element returns the next element of the array, with spaces for its line breaks.
 func (s *splitter) element() ([]byte, error) {
 	depth, quoted, escaped := 0, false, false
-	for len(s.buf) <= MaxLine {
+	for len(s.buf) <= maxLine {
 		c, err := s.in.ReadByte()
 		switch {
 		case errors.Is(err, io.EOF):
@@ -87,7 +87,7 @@ func (s *splitter) element() ([]byte, error) {
 		}
 		s.buf = append(s.buf, c)
 	}
-	return nil, tooLarge("longer than %d bytes", MaxLine)
+	return nil, tooLarge("longer than %d bytes", maxLine)
 }
 
 func (s *splitter) endElement() ([]byte, error) {
@@ -101,7 +101,7 @@ func (s *splitter) endElement() ([]byte, error) {
 
 // end returns io.EOF if only white space follows the array.
 func (s *splitter) end() error {
-	for range MaxLine {
+	for range maxLine {
 		c, err := s.in.ReadByte()
 		if err != nil {
 			return err
@@ -110,5 +110,5 @@ func (s *splitter) end() error {
 			return errors.New("more text follows the array; a file has one history")
 		}
 	}
-	return tooLarge("more than %d bytes follow the array", MaxLine)
+	return tooLarge("more than %d bytes follow the array", maxLine)
 }

@@ -36,8 +36,8 @@ func scan(in *bufio.Reader, memory int64) (*source, error) {
 			s.takeJudgement()
 			return s, nil
 		case err != nil:
-		case line > MaxEvents:
-			err = tooLarge("more than %d lines", MaxEvents)
+		case line > maxEvents:
+			err = tooLarge("more than %d lines", maxEvents)
 		case len(bytes.TrimSpace(text)) == 0:
 			s.text.addBlank()
 		case !whole && cutOff(text):

@@ -204,11 +204,6 @@ type ClientLinks interface {
 	HeldOfClients() uint64
 }
 
-// Outside is an alias of ClientLinks.
-//
-// Deprecated: Use ClientLinks.
-type Outside = ClientLinks
-
 // clientCut cuts the links between clients and some nodes. The nodes still hear each other, so none
 // is considered failed, and the clients have to detect the cut themselves.
 func (n *nemesis) clientCut(nodes []string) fault {

@@ -186,9 +186,6 @@ func (c Config) check(nodes []string) error {
 		if need := kindOf(fault).nodes; len(nodes) < need {
 			return invalid("%s needs %d nodes, there are %d", fault, need, len(nodes))
 		}
-		if fault == Rebalance && (c.FinishUpgrade || slices.Contains(c.Events, UpgradeEvent)) {
-			return &store.Error{Code: store.Invalid, Op: "nemesis", Msg: "the fault rebalance needs a cluster whose upgrade is finished", Try: "the same without --finish-upgrade and the event upgrade"}
-		}
 		if c.Leaderless && slices.Contains([]string{Transfer, Stall, Succession}, fault) {
 			return &store.Error{
 				Code: store.Invalid, Op: "nemesis", Msg: fmt.Sprintf("the fault %s needs a leader, and this workload has only ap keyspaces, which have none", fault),

@@ -19,11 +19,6 @@ type ClientPorts interface {
 	Knock(ctx context.Context, name string) (net.Conn, error)
 }
 
-// Doors is an alias of ClientPorts.
-//
-// Deprecated: Use ClientPorts.
-type Doors = ClientPorts
-
 const (
 	floodSize = 200 // connections per node
 	floodWait = 5 * time.Second

@@ -128,11 +128,6 @@ type PowerSupply interface {
 	CutPower(ctx context.Context, name string) (lost int64, err error)
 }
 
-// Mains is an alias of PowerSupply.
-//
-// Deprecated: Use PowerSupply.
-type Mains = PowerSupply
-
 // power cuts the power of several nodes at once, which lose their unsynced data.
 func (n *nemesis) power(nodes []string) fault {
 	f := n.kill(nodes)

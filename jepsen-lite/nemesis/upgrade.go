@@ -24,7 +24,7 @@ const (
 const upgradeTimeout = 5 * time.Second
 
 // drawUpgrade returns the step before which the upgrade begins, and by how long. The step is in the first
-// half of the plan, so that further faults meet data of both formats. drawUpgrade has its own random source,
+// half of the plan, so that further faults meet both versions. drawUpgrade has its own random source,
 // so that the faults of a seed do not depend on it.
 func drawUpgrade(seed int64, steps int) (step int, lead time.Duration) {
 	rng := rand.New(rand.NewPCG(uint64(seed), 0x75706772616465))
@@ -81,7 +81,7 @@ func callUpgrade(ctx context.Context, cluster Cluster, node string, dryRun bool)
 func checkOldFormat(ctx context.Context, cluster Cluster) error {
 	resp, err := callUpgrade(ctx, cluster, cluster.Nodes()[0], true)
 	if err == nil && resp.GetFormat() != kvpb.Format_FORMAT_OLD {
-		return &store.Error{Code: store.Unsupported, Op: "nemesis", Msg: "the cluster has no upgrade to finish", Try: "a cluster that was started at cluster version 1"}
+		return &store.Error{Code: store.Unsupported, Op: "nemesis", Msg: "the cluster has no upgrade to finish", Try: "a cluster that was started by the previous release"}
 	}
 	return err
 }

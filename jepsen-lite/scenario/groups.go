@@ -9,11 +9,8 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Limits of the groups of a keyspace.
-const (
-	maxGroups    = 256
-	maxOldGroups = 16 // at the first cluster version
-)
+// maxGroups limits the groups of a keyspace.
+const maxGroups = 256
 
 // keyspaces returns the keyspaces of the run, without IDs and placement. suffix is part of their names.
 func (o Options) keyspaces(suffix string) []shard.Keyspace {
@@ -36,16 +33,10 @@ func (o Options) keyspaces(suffix string) []shard.Keyspace {
 	return keyspaces
 }
 
-// checkGroups returns Invalid or Unsupported if the cluster could not create the keyspaces.
+// checkGroups returns Invalid if the cluster could not create the keyspaces.
 func (o Options) checkGroups() error {
-	switch {
-	case o.Groups > maxGroups:
+	if o.Groups > maxGroups {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--groups %d is out of range: a keyspace has 1 to %d groups", o.Groups, maxGroups), Try: "--groups 3"}
-	case o.Groups > maxOldGroups && o.StartsAtFirstVersion():
-		return &store.Error{
-			Code: store.Unsupported, Try: fmt.Sprintf("--groups %d", maxOldGroups),
-			Msg: fmt.Sprintf("the run begins at cluster version 1, which allows at most %d groups in a keyspace", maxOldGroups),
-		}
 	}
 	return nil
 }

@@ -15,6 +15,9 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
+// maxPhaseGroups limits the groups of a keyspace that is created for the liveness phase.
+const maxPhaseGroups = 16
+
 // LivenessByDefault reports whether kvctl check run adds a liveness phase without being told to. It does so for a run
 // with faults that is not shorter than the phase, and for the workload application.
 func (o Options) LivenessByDefault() bool {
@@ -87,7 +90,7 @@ func (r *run) runLiveness(ctx context.Context, n *findings) error {
 			chosen = append(chosen, order[i])
 			continue
 		}
-		k := shard.Keyspace{Name: "liveness-" + suffix(), Mode: mode, Policy: store.LWW, Groups: cmp.Or(min(r.Groups, maxOldGroups), pick[uint32](rng, 1, 4, 8))}
+		k := shard.Keyspace{Name: "liveness-" + suffix(), Mode: mode, Policy: store.LWW, Groups: cmp.Or(min(r.Groups, maxPhaseGroups), pick[uint32](rng, 1, 4, 8))}
 		k, err := r.createKeyspace(ctx, k)
 		if err != nil {
 			return err
@@ -101,10 +104,7 @@ func (r *run) runLiveness(ctx context.Context, n *findings) error {
 	cfg := liveness.Config{
 		CP: r.keyspaces[chosen[0]], AP: r.keyspaces[chosen[1]], Seed: r.Load.Seed, Progress: r.progress,
 		Slack: 2 * max(0, r.Load.Timeout-time.Second), OnlyCuts: r.World == "netns", Preset: r.LivenessPreset,
-		InMemory: inMemory, OldNodes: r.Program != "",
-	}
-	if !r.StartsAtFirstVersion() {
-		cfg.CreateCP = r.createServingCP
+		InMemory: inMemory, CreateCP: r.createServingCP,
 	}
 	if r.HasApplication() {
 		cfg.Application = r.applicationConfig(ctx)

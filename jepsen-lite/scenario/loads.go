@@ -112,7 +112,7 @@ func (r *run) runLoads(ctx context.Context, until <-chan struct{}) (total worklo
 		cfg.Keyspaces, cfg.Until = r.keyspacesOf(i, r.keyspaces), until
 		cfg.SessionLimit, cfg.PacedWriters = r.SessionLimit(), r.pacedWriters(cfg, len(r.cluster.Nodes()))
 		cfg.Lossy = r.losesUnsynced() || r.wipes() || slices.Contains(r.Faults, nemesis.GroupLost)
-		cfg.Restores, cfg.Recovers, cfg.OldVersion = r.restores(), r.recovers(), r.StartsAtFirstVersion()
+		cfg.Restores, cfg.Recovers = r.restores(), r.recovers()
 		r.progress("%s for %v: %d clients, %v operations per second", cfg.Workload, cfg.Duration, cfg.Clients+cfg.PacedWriters, cfg.Rate)
 		running.Go(func() { stats[i], errs[i] = workload.Run(ctx, workload.Through(r.cluster, r.entryOf(cfg)), cfg, r.rec) })
 	}

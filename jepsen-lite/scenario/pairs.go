@@ -59,9 +59,9 @@ var dimensions = []dimension{
 		}
 		return used
 	}},
-	{"version", []string{"1", "newest"}, true, func(c Combination, _ []shard.Keyspace) []string {
-		if c.options().StartsAtFirstVersion() {
-			return []string{"1"}
+	{"version", []string{"oldest", "newest"}, true, func(c Combination, _ []shard.Keyspace) []string {
+		if c.options().StartsAtOldestVersion() {
+			return []string{"oldest"}
 		}
 		return []string{"newest"}
 	}},
@@ -117,10 +117,6 @@ var exclusions = []Exclusion{
 	{featuresOf("fault", nemesis.Matrix), nil, "it cuts the links that a user names; partition, oneway, bridge and ring draw theirs"},
 	{featuresOf("fault", nemesis.Upgrade), nil, "it needs the program of another release"},
 	{onlyProcesses, onlyInMemory, "the first stop or limit real processes, and the second exchange, size or stop disks and nodes in memory"},
-	{
-		[]string{"version=1", "event=" + nemesis.UpgradeEvent}, append(featuresOf("groups", groupRanges[2:]...), "fault="+nemesis.Rebalance),
-		"cluster version 1 allows neither more than 16 groups in a keyspace nor balancing",
-	},
 	{
 		featuresOf("fault", nemesis.Hours), featuresOf("event", "restore", "delete"),
 		"revisions are used again if a clock is wrong by more than the time between two restores, as the manual says",

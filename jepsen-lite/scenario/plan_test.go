@@ -59,7 +59,7 @@ func TestGroupsStayWithinTheLimitsOfTheCluster(t *testing.T) {
 		groups  uint32
 		upgrade bool
 		want    error
-	}{{256, false, nil}, {257, false, store.Invalid}, {16, true, nil}, {17, true, store.Unsupported}} {
+	}{{256, false, nil}, {257, false, store.Invalid}, {256, true, nil}} {
 		o := scenario.Options{Load: workload.Config{Workload: "bank"}, Groups: c.groups, FinishUpgrade: c.upgrade}
 		if err := o.CheckPlan(3); !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v", c, err)

@@ -12,7 +12,7 @@ import (
 
 // Replay checks a history that was read from path, as check.Replay does.
 //
-// The reports of earlier versions have no Judgement, and are checked with the default claims. If that gives
+// Histories of early releases have no Judgement, and are checked with the default claims. If that gives
 // another verdict than the run had, Replay derives h.Judgement from the results.json beside the history, and
 // checks again.
 func Replay(h *history.History, path string, o check.Options) check.Report {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -342,8 +341,7 @@ func (r *run) settled(s *kvpb.StatusResponse) string {
 		}
 	}
 	// The replicas are dumped next, so they must stay where they are.
-	allowed := protocol.StepOf(s).Version().Allows(clusterversion.Balancing)
-	if b := s.GetBalancing(); b.GetRunning() > 0 || b.GetPlanned() > 0 && !b.GetPaused() && allowed {
+	if b := s.GetBalancing(); b.GetRunning() > 0 || (b.GetPlanned() > 0 && !b.GetPaused()) {
 		return "is still balancing the cluster"
 	}
 	return r.serves(s)

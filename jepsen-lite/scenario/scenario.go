@@ -263,9 +263,9 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// StartsAtFirstVersion reports whether the run needs a cluster that starts at the first cluster version. Another
-// program may be an earlier release.
-func (o Options) StartsAtFirstVersion() bool {
+// StartsAtOldestVersion reports whether the run needs a cluster that starts at the oldest cluster version that is
+// served. Another program may be the previous release.
+func (o Options) StartsAtOldestVersion() bool {
 	return o.FinishUpgrade || o.Program != "" || slices.Contains(o.Events, nemesis.UpgradeEvent)
 }
 

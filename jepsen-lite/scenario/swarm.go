@@ -31,7 +31,7 @@ type Combination struct {
 	Watches    int
 	Durability store.Durability
 	Duration   time.Duration // long enough for each fault to happen
-	// FinishUpgrade starts the cluster at cluster version 1, and finishes its upgrade among the faults.
+	// FinishUpgrade starts the cluster at the oldest cluster version, and finishes its upgrade among the faults.
 	FinishUpgrade bool
 }
 
@@ -58,9 +58,6 @@ const (
 
 // Draw returns the combination of a seed.
 func Draw(seed int64) Combination { return Swarm{}.Draw(seed) }
-
-// DrawRestore is Draw for a combination with a fault that sets keyspaces back.
-func DrawRestore(seed int64) Combination { return Swarm{Restores: true}.Draw(seed) }
 
 // Draw returns the combination of a seed. If no combination meets the restrictions, it returns one that a run
 // refuses.
@@ -126,9 +123,6 @@ func (c *Combination) drawLoad(rng *rand.Rand) {
 		c.Watches = swarmWatches
 	}
 	c.ValueSize = pick(rng, 0, 0, 512, minLargeValue+rng.IntN(maxLargeValue-minLargeValue))
-	if c.FinishUpgrade && c.ValueSize == 0 { // an upgrade converts large values
-		c.ValueSize = minLargeValue
-	}
 }
 
 // drawFaults adds faults and further events that fit. It reports whether the combination then meets the restrictions.

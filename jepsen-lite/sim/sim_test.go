@@ -174,7 +174,7 @@ func TestPowerFailsUnderLargeValues(t *testing.T) {
 }
 
 // TestUpgradeIsFinishedAmongFaults lets each fault of disks and processes hit a cluster that changes to the
-// new format.
+// newest version.
 func TestUpgradeIsFinishedAmongFaults(t *testing.T) {
 	linktest.Long(t)
 	for _, fault := range []string{nemesis.Kill, nemesis.Power, nemesis.Torn, nemesis.DiskFull, nemesis.Corrupt, nemesis.LogLost, nemesis.Recover} {
@@ -183,7 +183,7 @@ func TestUpgradeIsFinishedAmongFaults(t *testing.T) {
 }
 
 // withLargeValues runs a cp and an ap workload with values that the nodes store apart from their keys. If
-// upgrade is set, the cluster begins in the old format. Each list of faults has seeds of its own.
+// upgrade is set, the cluster begins at the oldest version. Each list of faults has seeds of its own.
 func withLargeValues(t *testing.T, upgrade bool, faults ...string) {
 	t.Helper()
 	linktest.Long(t)

@@ -79,9 +79,6 @@ type Config struct {
 	Restores bool
 	// Migrates means that the keyspaces get other groups during the load.
 	Migrates bool
-	// OldVersion means that the cluster begins at the first cluster version. There, WATCH of the Redis protocol
-	// notices only on its own connection that an absent key was created and deleted again.
-	OldVersion bool
 	// SessionLimit, if not 0, makes the workload exactly-once open that many write sessions from time to time, as
 	// clients do that exit without closing them. That fills the table of a cluster with this limit.
 	SessionLimit uint64 `json:"-"`

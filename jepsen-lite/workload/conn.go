@@ -81,7 +81,7 @@ func (p *process) operateByProtocol(ctx context.Context, s step) store.Outcome {
 	switch {
 	case s.watched && s.kind == history.Get:
 		p.watchedAt = at
-	case s.watched || s.atWatch:
+	case s.watched:
 		at = p.watchedAt
 	}
 	id := p.invokeAt(at, s.call())

@@ -63,7 +63,7 @@ type lookalikes struct {
 }
 
 // name returns a key that ends with a time and a number in base 32, like those of today's clients, or with a number
-// in base 16, like those of release 0.3.0.
+// in base 16, like those in backups of release 0.3.0.
 func (l *lookalikes) name(n int) string {
 	if n%2 == 0 {
 		return fmt.Sprintf("%s%016x", l.queue, n)

@@ -201,7 +201,7 @@ func (c Config) assignTasks(processes []*process, over <-chan struct{}) {
 		case c.Workload == "lock" && p.entry() == Redis:
 			p.onTick = newRedisLocker(p, &c.Keyspaces[0], teamPrefix(i%teams)).operate
 		case c.Workload == "register" && p.entry() == Redis:
-			p.script = &watchingRegister{register: p.script.(*register), oneConn: c.OldVersion}
+			p.script = &watchingRegister{register: p.script.(*register)}
 		case i >= teams:
 		case c.Workload == "watch" || c.Workload == "ap-watch":
 			p.endpoints = append(slices.Clone(p.target.Nodes()), "")

@@ -123,7 +123,6 @@ func (r *register) next() step {
 // others have time to create and delete the key between WATCH and EXEC.
 type watchingRegister struct {
 	*register
-	oneConn bool // the second read uses the connection of the WATCH
 	queued  stepQueue
 	reading bool // the last step is the read that the cas follows
 }
@@ -139,7 +138,7 @@ func (w *watchingRegister) next() step {
 	}
 	read := w.get(w.keys.pick(), store.Strong)
 	watch := read
-	watch.watched, read.atWatch = true, w.oneConn
+	watch.watched = true
 	w.queued = stepQueue{watch, read}
 	s, _ := w.remove(read.key)
 	return s

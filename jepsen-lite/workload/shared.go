@@ -4,12 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	syncatomic "sync/atomic"
-	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/clusterversion"
-	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -23,20 +19,6 @@ func usesDefaultClients(workload string) bool {
 type sharedClient struct {
 	name   string         // in the history
 	client *client.Client // nil unless the load is running
-	// noFloor is set while the session has more groups than the cluster version allows a write to depend on.
-	noFloor syncatomic.Bool
-}
-
-// lacksFloor returns noFloor, after clearing it if the cluster was upgraded.
-func (s *sharedClient) lacksFloor(ctx context.Context) bool {
-	if s.noFloor.Load() {
-		ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
-		defer cancel()
-		if t, err := s.client.Topology(ctx); err == nil && t.Version.Allows(clusterversion.Floor) {
-			s.noFloor.Store(false)
-		}
-	}
-	return s.noFloor.Load()
 }
 
 // sharedClients has the shared clients of a run by name.
@@ -54,11 +36,6 @@ func (all sharedClients) clientFor(c Config, team, place int) *sharedClient {
 	}
 	if all[name] == nil {
 		all[name] = &sharedClient{name: name}
-		var groups uint32
-		for _, k := range c.Keyspaces {
-			groups += k.Groups
-		}
-		all[name].noFloor.Store(c.OldVersion && groups > token.MaxGroups)
 	}
 	return all[name]
 }
@@ -92,7 +69,6 @@ func (p *process) operateShared(ctx context.Context) {
 	s := p.script.next()
 	call := s.call()
 	call.Process, call.Client, call.Volatile = p.id, p.shared.name, p.lossy && s.space.Mode == store.AP
-	call.NoFloor = p.shared.lacksFloor(ctx)
 	id := p.rec.Invoke(call)
 	ctx, cancel := context.WithTimeout(ctx, 2*p.timeout)
 	defer cancel()

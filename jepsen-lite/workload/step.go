@@ -53,7 +53,6 @@ type step struct {
 	newSession bool   // the step is the first of a session
 
 	watched bool // Redis: a get begins with WATCH, and a cas relies on the WATCH of that get
-	atWatch bool // Redis: a get goes to the node of the last WATCH
 
 	localRead bool // for a strong get: read the contacted node's replica, if the target allows it
 	directCall

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -32,14 +31,10 @@ func (m *leasedKeys) ttlSteps(put step) []store.Step {
 	return forms[m.rng.IntN(len(forms))]
 }
 
-// putBySteps sends the transaction that stands for a put, and returns its result as that of the put. If the
-// cluster version does not allow the transaction, it sends the put itself.
+// putBySteps sends the transaction that stands for a put, and returns its result as that of the put.
 func (s step) putBySteps(ctx context.Context, k keyspace, opts []client.Option) (store.Result, error) {
 	txn := store.Command{Op: store.Transact, Txn: &store.Txn{Then: s.ttlSteps}}
 	r, err := k.Write(ctx, txn, opts...)
-	if clusterversion.Refused(txn, err) {
-		return k.Write(ctx, s.command(), opts...)
-	}
 	for _, done := range r.Steps {
 		if done.Replaced != r.Revision { // else it has replaced an earlier step
 			r.Replaced = max(r.Replaced, done.Replaced)

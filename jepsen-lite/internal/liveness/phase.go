@@ -43,7 +43,7 @@ type Cluster interface {
 // Config configures the phase.
 type Config struct {
 	CP, AP shard.Keyspace // with their current placement
-	// CreateCP creates a further cp keyspace, and returns when it serves. It is nil if the cluster allows only few groups.
+	// CreateCP creates a further cp keyspace, and returns when it serves.
 	CreateCP func(ctx context.Context, groups uint32) (shard.Keyspace, error)
 	Seed     int64
 	// Slack is added to the grace periods and to the timeout of calls, if the cluster's own links are slow.
@@ -53,8 +53,6 @@ type Config struct {
 	OnlyCuts bool
 	// InMemory is set if the cluster takes link rules that the admin API cannot express.
 	InMemory bool
-	// OldNodes is set if nodes may run a release without the guarantees for slow hardware.
-	OldNodes bool
 	// Preset names a fixed plan, such as region-lost. If it is empty, the seed draws one.
 	Preset string
 	// Application is nil unless the phase is that of the workload application.
@@ -132,20 +130,19 @@ func (p *phase) draw() {
 	if p.virtual {
 		maxTransfer = maxVirtualTransfer
 	}
-	maySlow := !p.OnlyCuts && !p.OldNodes
 	own := rand.New(rand.NewPCG(uint64(p.Seed), 0x6c696e6b73))
 	switch kind := own.IntN(8); {
-	case !maySlow:
+	case p.OnlyCuts:
 	case kind < 2:
 		p.plan.drawLinks(own, p.InMemory, maxTransfer)
-	case kind == 2 && p.CreateCP != nil:
+	case kind == 2:
 		p.plan.drawFailover(own, p.InMemory, p.virtual)
 	case p.rng.IntN(2) == 0:
 		p.plan.drawSlowness(p.rng, p.InMemory, maxTransfer)
 	}
 	if p.Slack > 0 {
 		p.plan.trips = [3]time.Duration{}
-	} else if maySlow {
+	} else if !p.OnlyCuts {
 		p.plan.drawOverload(rand.New(rand.NewPCG(uint64(p.Seed), 0x6275727374)), p.InMemory)
 	}
 }

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/clusterversion"
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -114,9 +112,6 @@ func (c *command) describe(ctx context.Context, r *history.Restore, k shard.Keys
 		return
 	}
 	after := c.survey(ctx)
-	if c.replaces() && c.from == nil && !c.before.skipsToClock() && (len(c.before) > 0 || !after.skipsToClock()) {
-		return // the new keyspace may use the revisions of the old one again
-	}
 	slowest := c.began.Add(min(c.before.behind(), after.behind()))
 	r.Estimated = true
 	for _, s := range shards {
@@ -159,11 +154,4 @@ func firstRevision(slowest time.Time, reached uint64) uint64 {
 		return reached - maxWritten
 	}
 	return max(clock, reached-maxWritten)
-}
-
-// skipsToClock reports whether a keyspace that is created again begins at the clock.
-func (s survey) skipsToClock() bool {
-	return slices.ContainsFunc(s, func(n surveyed) bool {
-		return protocol.StepOf(n.status).Version().Allows(clusterversion.FirstRevision)
-	})
 }

@@ -300,7 +300,7 @@ func (w world) cluster(o scenario.Options) target.Temporary {
 	memory.Certs = o.Users
 	return target.Temporary{
 		World: w.name, Nodes: w.nodes, Memory: memory, Plain: w.plain, Protocols: w.protocols, Latency: w.latency,
-		OldFormat: o.StartsAtFirstVersion(),
+		OldFormat: o.StartsAtOldestVersion(),
 	}
 }
 

@@ -346,7 +346,7 @@ const SmallValue = 64 << 10
 
 // outgrownSession looks for a small call on one key that failed with TooLarge, which leaves only its
 // session or its dependencies as the cause. Histories without a client or a via in any call are not judged,
-// because older releases limit a session to 32 groups.
+// because the releases that wrote them limited a session to 32 groups.
 func outgrownSession(r *record.Record) *verdict.Violation {
 	if !r.Any(func(op *history.Op) bool { return op.Client != "" || op.Via != "" }) {
 		return nil

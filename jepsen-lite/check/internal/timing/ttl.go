@@ -298,7 +298,7 @@ func countsSince(r *record.Record, l lifetime, seq int64) (since time.Duration) 
 		since = max(since, op.Stop)
 	}
 	for _, w := range r.History.Faults {
-		// An earlier release begins TTLs again, and a recovery may lose the time that was counted.
+		// A recovery may lose the time that was counted. Stored histories have upgrades from releases that began TTLs again.
 		if (w.Fault == "upgrade" || w.Fault == "recover") && w.Begin < seq {
 			since = max(since, w.Stop)
 		}

@@ -122,12 +122,8 @@ func (o *Operator) deleteAndRestore(ctx context.Context, r *rand.Rand) {
 	}
 }
 
-// deleteAndCreate deletes a keyspace, and creates it again. It finishes the upgrade first, because the new keyspace
-// would otherwise use the revisions of the old one again.
+// deleteAndCreate deletes a keyspace, and creates it again.
 func (o *Operator) deleteAndCreate(ctx context.Context, r *rand.Rand) {
-	if s := stateOf(ctx, o.cluster); (s.Upgrading || s.ClusterVersion == 0) && o.kvctl(ctx, "cluster upgrade --yes --timeout 10s") != nil {
-		return
-	}
 	k := pick(r, o.layout.keyspaces)
 	o.replace(ctx, k.Name, nil, func(ctx context.Context) error {
 		err := o.kvctl(ctx, "keyspace create %s %s", k.Name, createFlags(k, len(o.cluster.Nodes())))
