@@ -12,7 +12,6 @@ const (
 	MaxFields = 1024    // members of a set, or fields of a map; all with their values have MaxValue bytes
 
 	MaxTxnSteps = 1024    // comparisons, and steps of each branch, of a Txn
-	MaxSteps    = 128     // takes the place of MaxTxnSteps at cluster version 1
 	MaxRequest  = 3 << 20 // bytes of keys and values in a Txn
 
 	// MaxTxnRead is the bytes of the values that the gets of a Txn return. With the rest of the result they fit into a message.

@@ -45,7 +45,7 @@ func NeededBy(c store.Command) (Feature, bool) {
 	case c.Op == store.SetTTL, c.Op == store.RemoveTTL, c.KeepTTL, c.Op == store.Increment && c.TTL != 0,
 		slices.ContainsFunc(txn.Then, writesTTL), slices.ContainsFunc(txn.Else, writesTTL):
 		return TTLWrites, true
-	case max(len(txn.If), len(txn.Then), len(txn.Else)) > store.MaxSteps:
+	case max(len(txn.If), len(txn.Then), len(txn.Else)) > 128:
 		return LongTransactions, true
 	}
 	return 0, false

@@ -222,12 +222,12 @@ func TestATransactionKeepsTheLimitOfALease(t *testing.T) {
 			_, err := c.leader().replica.Write(within(t, time.Minute), store.Command{Op: store.Transact, Txn: &store.Txn{Then: steps}})
 			return err
 		}
-		for first := 0; first < 4096; first += store.MaxSteps {
+		for first := 0; first < 4096; first += store.MaxTxnSteps {
 			var steps []store.Step
-			for i := range store.MaxSteps {
+			for i := range store.MaxTxnSteps {
 				steps = append(steps, put(fmt.Sprint("k", first+i), lease))
 			}
-			if first+store.MaxSteps == 4096 {
+			if first+store.MaxTxnSteps == 4096 {
 				steps = steps[1:]
 			}
 			if err := txn(steps...); err != nil {

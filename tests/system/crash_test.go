@@ -63,15 +63,15 @@ func killAll(t testing.TB, keys int) time.Duration {
 // fillKeys writes keys in transactions of the largest size, a few at a time.
 func fillKeys(t testing.TB, k *client.Keyspace, keys int) {
 	t.Helper()
-	const writers = 8
+	const writers, steps = 8, 128
 	value := make([]byte, 100)
 	errs := make(chan error, writers)
 	for w := range writers {
 		go func() {
 			var err error
-			for from := w * store.MaxSteps; from < keys && err == nil; from += writers * store.MaxSteps {
+			for from := w * steps; from < keys && err == nil; from += writers * steps {
 				var txn store.Txn
-				for i := from; i < min(from+store.MaxSteps, keys); i++ {
+				for i := from; i < min(from+steps, keys); i++ {
 					txn.Then = append(txn.Then, store.Step{Op: store.Put, Key: fmt.Sprint("old/", i), Value: value})
 				}
 				_, err = k.Txn(t.Context(), txn, client.WithTimeout(time.Minute))

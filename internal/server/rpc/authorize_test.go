@@ -143,9 +143,9 @@ func TestChecksOfLeasesAreBounded(t *testing.T) {
 	for _, c := range []struct {
 		leases, reads int
 		want          error
-	}{{1, 1, nil}, {2, 2, nil}, {3, 3, store.TooLarge}, {store.MaxSteps, 3, store.TooLarge}} {
+	}{{1, 1, nil}, {2, 2, nil}, {3, 3, store.TooLarge}, {store.MaxTxnSteps, 3, store.TooLarge}} {
 		replica, txn := &ownerlessLeases{keys: slices.Repeat([]string{"eu/1"}, maxLeasedKeys/2)}, new(store.Txn)
-		for i := range store.MaxSteps {
+		for i := range store.MaxTxnSteps {
 			txn.Then = append(txn.Then, store.Step{Op: store.Put, Key: "eu/2", Lease: uint64(1 + i%c.leases)})
 		}
 		at := &place{keyspace: newFake().topology.Keyspaces[0], replica: replica}

@@ -51,7 +51,7 @@ var watchTests = []contractTest{
 		w := g.watch(g.home, store.WatchQuery{All: true})
 		want := map[string]bool{}
 		var many store.Txn
-		for n := range store.MaxSteps {
+		for n := range 128 {
 			key := fmt.Sprintf("k%03d", n)
 			want[key] = true
 			many.Then = append(many.Then, store.Step{Op: store.Put, Key: key, Lease: lease})

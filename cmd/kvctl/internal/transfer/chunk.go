@@ -13,7 +13,8 @@ const (
 	// A chunk ends after chunkValues values or chunkBytes bytes. An import holds two chunks in memory.
 	chunkValues = 8192
 	chunkBytes  = 8 << 20
-	// batchBytes limits a batch of several rows, so that it does not delay the writes of others.
+	// batchRows and batchBytes limit a batch of several rows, so that it does not delay the writes of others.
+	batchRows  = 128
 	batchBytes = 256 << 10
 )
 
@@ -102,7 +103,7 @@ func (k *Keyspace) newChunk(rows []rowfile.Row) *chunk {
 		shard := k.info.Shard(row.Key)
 		joins := k.info.Mode == store.CP && row.Values[0].TTL == 0 // a step has no TTL at cluster version 1
 		b := open[shard]
-		if !joins || b == nil || len(b.rows) == store.MaxSteps || b.bytes+row.Size() > batchBytes {
+		if !joins || b == nil || len(b.rows) == batchRows || b.bytes+row.Size() > batchBytes {
 			b = &batch{shard: shard, outcome: store.Failed}
 			c.batches = append(c.batches, b)
 		}

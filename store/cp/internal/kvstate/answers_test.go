@@ -23,7 +23,7 @@ func TestKeptAnswersLeaveTheMemoryAndAreStillRepeated(t *testing.T) {
 	const sessions, requests = 3, maxKept - 3
 	m := startedWith(t, engine.Config{Memory: true}, nil)
 	request := func(session, number, lowest uint64) *logpb.Command {
-		c := txnOf(nil, slices.Repeat([]*logpb.Step{{Op: logpb.Command_OP_INCREMENT, Key: "n", Delta: 1}}, store.MaxSteps)...)
+		c := txnOf(nil, slices.Repeat([]*logpb.Step{{Op: logpb.Command_OP_INCREMENT, Key: "n", Delta: 1}}, maxShortSteps)...)
 		c.Session, c.Number, c.Lowest = session, number, lowest
 		return c
 	}

@@ -111,8 +111,8 @@ func TestSessionKeepsALimitedNumberOfSteps(t *testing.T) {
 	for n := range uint64(fit) {
 		wantRepeated(n+1, 1, store.MaxTxnSteps, "")
 	}
-	wantRepeated(fit+1, 1, store.MaxSteps+1, store.Unknown)
-	wantRepeated(fit+2, 1, store.MaxSteps, "")
+	wantRepeated(fit+1, 1, maxShortSteps+1, store.Unknown)
+	wantRepeated(fit+2, 1, maxShortSteps, "")
 	wantRepeated(fit+3, 3, store.MaxTxnSteps, "")
 }
 

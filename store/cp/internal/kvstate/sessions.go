@@ -18,10 +18,11 @@ import (
 const MaxSessions = 64 << 10
 
 const (
-	maxKept      = 1024           // answers that the group keeps for a session
-	maxKeptValue = 4 << 10        // bytes of values in a kept answer
-	maxKeptSteps = 16 << 10       // steps in the answers of a session, beyond which no long one is kept
-	sessionIdle  = 60 * 60 * 1000 // milliseconds of leader-proposed time before a session may be evicted
+	maxKept       = 1024           // answers that the group keeps for a session
+	maxKeptValue  = 4 << 10        // bytes of values in a kept answer
+	maxKeptSteps  = 16 << 10       // steps in the answers of a session, beyond which no long one is kept
+	maxShortSteps = 128            // steps of an answer that is always kept; stored log entries were applied with this number
+	sessionIdle   = 60 * 60 * 1000 // milliseconds of leader-proposed time before a session may be evicted
 )
 
 // session is the write session of a client, with the answers to requests that it may repeat
@@ -124,8 +125,7 @@ func (t *tx) sessionOf(c *logpb.Command) (*session, *logpb.Answer) {
 func (t *tx) keepAnswer(s *session, number uint64, answer *logpb.Answer) {
 	answer.Number, answer.Epoch = number, t.s.meta.Epoch
 	omitted := t.omitted
-	// Earlier releases keep all answers of up to store.MaxSteps steps, and replicas must not differ.
-	if n := len(answer.Steps); n > store.MaxSteps && s.keptSteps()+n > maxKeptSteps {
+	if n := len(answer.Steps); n > maxShortSteps && s.keptSteps()+n > maxKeptSteps {
 		answer, omitted = withoutSteps(answer, fmt.Sprintf("the results of its %d steps", n)), 0
 	}
 	t.addAnswer(s, withoutLargeValues(answer, omitted))

@@ -85,7 +85,7 @@ func (t *tx) simulate(steps []*logpb.Step) (read int, refused *logpb.Answer) {
 }
 
 // maxUnbudgetedRead replaces store.MaxTxnRead in entries without a budget, which replicas of 0.9.0 may have applied.
-const maxUnbudgetedRead = store.MaxSteps * store.MaxValue
+const maxUnbudgetedRead = 128 * store.MaxValue
 
 // simulation is the simulated state after some of a transaction's steps.
 type simulation struct {

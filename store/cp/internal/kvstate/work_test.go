@@ -124,7 +124,7 @@ func expensiveCommand(rng *rand.Rand, kind int, leases []uint64) *logpb.Command 
 	case 1:
 		return txnOf(comparisonsOf(oneOf(1, largeKeys, store.MaxTxnSteps), keys, logpb.Compare_RELATION_LESS))
 	case 2:
-		return txnOf(nil, stepsOf(oneOf(1, 4, 4, 5, store.MaxSteps, store.MaxTxnSteps), keys, logpb.Command_OP_GET)...)
+		return txnOf(nil, stepsOf(oneOf(1, 4, 4, 5, maxUnbudgetedRead/store.MaxValue, store.MaxTxnSteps), keys, logpb.Command_OP_GET)...)
 	case 3:
 		return txnOf(nil, stepsOf(oneOf(1, 2, 3, store.MaxTxnSteps), keys, logpb.Command_OP_SET_TTL)...)
 	case 4:
@@ -235,7 +235,7 @@ func TestUnawaitedEntryLoadsNoResults(t *testing.T) {
 		batch = append(batch,
 			txnOf(comparisonsOf(store.MaxTxnSteps, largeKeys, logpb.Compare_RELATION_NOT_EQUAL)),
 			txnOf(nil, stepsOf(2, largeKeys, logpb.Command_OP_GET)...),
-			txnOf(nil, stepsOf(store.MaxSteps, largeKeys, logpb.Command_OP_GET)...),
+			txnOf(nil, stepsOf(maxUnbudgetedRead/store.MaxValue, largeKeys, logpb.Command_OP_GET)...),
 			&logpb.Command{Op: logpb.Command_OP_PUT, Key: largeKey(0), Condition: logpb.Command_CONDITION_ABSENT},
 		)
 	}

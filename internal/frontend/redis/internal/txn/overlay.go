@@ -296,7 +296,7 @@ func (o *overlay) commit() (r client.TxnResult, snapshot *overlay, err error) {
 	var reads []store.Step
 	for _, e := range o.order {
 		if e.usedTTL {
-			t.If, reads = e.appendConditions(t.If, len(o.order) <= store.MaxSteps/2), append(reads, client.GetStep(e.key))
+			t.If, reads = e.appendConditions(t.If, len(o.order) <= store.MaxTxnSteps/2), append(reads, client.GetStep(e.key))
 		}
 		if e.deleted && !e.stored.Found { // deleting an absent key is no write, so others that watch it need the put
 			t.Then = append(t.Then, client.PutStep(e.key, e.value))

@@ -22,7 +22,7 @@ const (
 	maxWait = 5 * time.Second
 	// A batch has at most maxBatch jobs. It takes no further one after batchTime, or beyond batchKeys keys.
 	maxBatch  = 128
-	batchKeys = store.MaxSteps
+	batchKeys = 128
 	batchTime = 50 * time.Millisecond
 
 	// A node that has committed to a key without a break, for streakRounds rounds and for streakTime, pauses.

@@ -20,6 +20,9 @@ const (
 	maxFloorComponents = 2048
 )
 
+// batchSteps limits the records that one transaction changes, so that it does not delay other writes of the catalog.
+const batchSteps = 128
+
 // Floor holds dependencies for which sessions and groups had no room (ADR 0013). They keep a mark
 // instead: an epoch and a revision of the catalog, which stands for the floor as of that revision.
 //
@@ -172,11 +175,11 @@ func (c *Catalog) ReplaceInFloor(ctx context.Context, f *Floor, old, by token.De
 	if old.Empty() {
 		return nil
 	}
-	return c.mergeAll(ctx, f.records[:min(len(f.records), store.MaxSteps)], old, by) // one transaction, so that by is never missing
+	return c.mergeAll(ctx, f.records[:min(len(f.records), batchSteps)], old, by) // one transaction, so that by is never missing
 }
 
 func (c *Catalog) mergeAll(ctx context.Context, all []floorRecord, settled, added token.Deps) error {
-	for records := range slices.Chunk(all, store.MaxSteps) {
+	for records := range slices.Chunk(all, batchSteps) {
 		if txn := mergeRecords(records, settled, added); txn != nil {
 			if _, err := c.remote.Write(ctx, store.Command{Op: store.Transact, Txn: txn}); err != nil {
 				return err

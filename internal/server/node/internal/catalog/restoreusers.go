@@ -54,7 +54,7 @@ func (c *Catalog) RestoreAccess(ctx context.Context, r AccessRestore) error {
 	steps, err := c.planAccess(ctx, r)
 	for err == nil && len(steps) > 0 {
 		n, size := 0, 0
-		for ; n < min(len(steps), store.MaxSteps) && size < store.MaxValue; n++ {
+		for ; n < min(len(steps), batchSteps) && size < store.MaxValue; n++ {
 			size += len(steps[n].Value)
 		}
 		_, err = c.remote.Write(ctx, store.Command{Op: store.Transact, Txn: &store.Txn{Then: steps[:n]}})
