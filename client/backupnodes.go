@@ -117,20 +117,13 @@ func (b *backupNodes) round(ctx context.Context, k *call.Call, s backupStep, aga
 	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
 		return s.attempt(ctx, cc, k.Group, again)
 	}
-	outdated := 0
-	return k.Round(ctx, b.order(k.Keyspace, k.Group, s.leader), backupConnect, func(e *store.Error, nodes int) *store.Error {
-		if e == nil {
+	return k.Round(ctx, b.order(k.Keyspace, k.Group, s.leader), backupConnect, func(e *store.Error) {
+		switch {
+		case e == nil:
 			delete(b.failed, k.Node)
-			return nil
-		}
-		if e.Code == store.Unsupported && e.Node == "" { // from gRPC, and not from a handler
-			outdated++
-			e = outdatedError(k.Node, outdated >= nodes)
-		}
-		if e.Code != store.NotLeader {
+		case e.Code != store.NotLeader:
 			b.failed[k.Node] = time.Now()
 		}
-		return e
 	})
 }
 
@@ -150,15 +143,6 @@ func (s backupStep) attempt(ctx context.Context, cc *transport.Conn, group store
 		return transport.Unanswered, errStalled
 	}
 	return call.ReachOf(err), err
-}
-
-// outdatedError returns the error of a node without backups. It ends the step only if all members are such nodes.
-func outdatedError(node string, all bool) *store.Error {
-	e := &store.Error{Code: store.Unavailable, Msg: node + " runs a release before 0.3.0, which has no backups", Try: "again when all nodes are upgraded"}
-	if all {
-		e.Code = store.Unsupported
-	}
-	return e
 }
 
 // order returns the members of a group in the order in which they are asked. It begins at another one

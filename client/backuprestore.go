@@ -13,7 +13,6 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/backup/archive"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -81,8 +80,8 @@ type RestoredKeyspace struct {
 	Saved            SavedKeyspace
 	Name             string // in this cluster
 	Groups, Replicas uint32 // in this cluster; zero with Earlier
-	LeaderZone       string // as saved; "" if this cluster lacks the zone or cluster version 5, and with Earlier
-	Quota            uint64 // as saved; 0 below cluster version 5, and with Earlier
+	LeaderZone       string // as saved; "" if this cluster lacks the zone, and with Earlier
+	Quota            uint64 // as saved; 0 with Earlier
 	Earlier          bool   // an earlier restore completed it, so this one skipped it
 	Clamped          uint64 // number of counters that were clamped to 64 bits
 }
@@ -176,7 +175,7 @@ func (r *backupRestorer) source() string {
 	return r.done.Backup.ID
 }
 
-// savedDefault returns database 0 of Redis in a backup, which releases up to 0.5.0 do not save.
+// savedDefault returns database 0 of Redis in a backup. Backups of releases up to 0.5.0 lack it.
 func savedDefault(m *logpb.BackupManifest) string {
 	var names []string
 	for _, k := range m.Keyspaces {
@@ -185,7 +184,7 @@ func savedDefault(m *logpb.BackupManifest) string {
 	return cmp.Or(m.DefaultKeyspace, backup.ImpliedDefault(names))
 }
 
-// savedAccess returns the users and roles of a backup with their origin, which release 0.3.0 does not save.
+// savedAccess returns the users and roles of a backup with their origin. Backups of release 0.3.0 lack the origin.
 func savedAccess(m *logpb.BackupManifest) *logpb.BackupAccess {
 	access := cmp.Or(m.Access, new(logpb.BackupAccess))
 	access.Origin = cmp.Or(access.Origin, shard.Incarnation{Cluster: m.Cluster, Epoch: shard.FirstEpoch}.String())
@@ -223,11 +222,8 @@ func (r *backupRestorer) restoreKeyspace(ctx context.Context, k *logpb.BackupKey
 		r.done.Keyspaces = append(r.done.Keyspaces, RestoredKeyspace{Saved: saved, Name: name, Earlier: true})
 		return nil
 	}
-	if t := r.c.router.Topology(); !t.Version.Allows(clusterversion.LeaderZone) || !slices.Contains(t.Zones(), cfg.LeaderZone) {
+	if !slices.Contains(r.c.router.Topology().Zones(), cfg.LeaderZone) {
 		cfg.LeaderZone = ""
-	}
-	if !r.c.router.Topology().Version.Allows(clusterversion.Quotas) {
-		cfg.Quota = 0
 	}
 	for attempt, before := 1, r.meter.Done; ; attempt++ {
 		r.meter.Done = before

@@ -9,7 +9,6 @@ import (
 	"github.com/dialkv/dialkv/client/internal/call"
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -72,16 +71,6 @@ func (c *Client) CreateKeyspace(ctx context.Context, cfg KeyspaceConfig) (*Keysp
 	timed := usualTimeout{length: keyspaceTimeout, soft: true}.limit(ctx, 0)
 	defer timed.End()
 	ctx = timed
-	if cfg.LeaderZone != "" {
-		if err := c.checkFeature(ctx, clusterversion.LeaderZone, "create", cfg.Name); err != nil {
-			return nil, err
-		}
-	}
-	if cfg.Quota != 0 {
-		if err := c.checkFeature(ctx, clusterversion.Quotas, "create", cfg.Name); err != nil {
-			return nil, err
-		}
-	}
 	made := new(kvpb.CreateKeyspaceResponse)
 	node, err := c.changeCatalog(ctx, "create", cfg.Name, kvpb.Admin_CreateKeyspace_FullMethodName, cfg.request(), made)
 	if err != nil {
@@ -148,31 +137,28 @@ func (c *Client) AlterKeyspace(ctx context.Context, name string, replicas uint32
 // SetLeaderZone sets the zone that the leaders of a cp keyspace prefer. "" removes the preference. It returns when
 // the zone is recorded, and the leaders move afterwards. Without a deadline it takes a minute at most.
 //
-// The error is Invalid if no node is in the zone, and Unsupported for an ap keyspace or below cluster version 5.
+// The error is Invalid if no node is in the zone, and Unsupported for an ap keyspace.
 func (c *Client) SetLeaderZone(ctx context.Context, name, zone string) error {
 	r := &kvpb.AlterKeyspaceRequest{Name: name, LeaderZone: &zone}
-	return c.alterSetting(ctx, clusterversion.LeaderZone, r, func(k shard.Keyspace) bool { return k.LeaderZone == zone })
+	return c.alterSetting(ctx, r, func(k shard.Keyspace) bool { return k.LeaderZone == zone })
 }
 
 // SetQuota sets a soft limit on the bytes of the keys and values in a keyspace, counted once for all replicas. 0
 // removes it. While the keyspace is at or above its quota, puts, increments and transactions that contain one fail
 // with QuotaExceeded and the reason store.KeyspaceFull. Reads and deletes continue.
 //
-// Without a deadline it takes a minute at most. The error is Unsupported below cluster version 5.
+// Without a deadline it takes a minute at most.
 func (c *Client) SetQuota(ctx context.Context, name string, bytes uint64) error {
 	r := &kvpb.AlterKeyspaceRequest{Name: name, QuotaBytes: &bytes}
-	return c.alterSetting(ctx, clusterversion.Quotas, r, func(k shard.Keyspace) bool { return k.Quota == bytes })
+	return c.alterSetting(ctx, r, func(k shard.Keyspace) bool { return k.Quota == bytes })
 }
 
-// alterSetting sends a request that needs a feature, and waits until the client knows the changed keyspace.
-func (c *Client) alterSetting(ctx context.Context, f clusterversion.Feature, r *kvpb.AlterKeyspaceRequest, changed func(shard.Keyspace) bool) error {
+// alterSetting sends a request, and waits until the client knows the changed keyspace.
+func (c *Client) alterSetting(ctx context.Context, r *kvpb.AlterKeyspaceRequest, changed func(shard.Keyspace) bool) error {
 	name := r.GetName()
 	timed := usualTimeout{length: keyspaceTimeout}.limit(ctx, 0)
 	defer timed.End()
 	ctx = timed
-	if err := c.checkFeature(ctx, f, "alter", name); err != nil {
-		return err
-	}
 	node, err := c.changeCatalog(ctx, "alter", name, kvpb.Admin_AlterKeyspace_FullMethodName, r, new(kvpb.AlterKeyspaceResponse))
 	if err == nil {
 		c.learnChange(ctx, node, func(t *shard.Topology) bool {
@@ -181,15 +167,6 @@ func (c *Client) alterSetting(ctx context.Context, f clusterversion.Feature, r *
 		})
 	}
 	return err
-}
-
-// checkFeature returns Unsupported if the cluster may have nodes that would ignore the feature in a request.
-func (c *Client) checkFeature(ctx context.Context, f clusterversion.Feature, op, keyspace string) error {
-	t, err := c.Topology(ctx)
-	if err != nil || t.Version.Allows(f) {
-		return err
-	}
-	return f.Refusal().WithCall(op, keyspace, store.GroupID{}, "")
 }
 
 // DeleteKeyspace deletes a keyspace and everything in it. If there is none, the error is

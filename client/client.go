@@ -30,7 +30,6 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/client/internal/watch"
 	"github.com/dialkv/dialkv/internal/admission"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
@@ -230,7 +229,6 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		closed:   make(chan struct{}),
 	}
 	connections := transport.Config{Dial: cfg.Dial, Addr: c.router.Addr, TLS: secure, Token: cfg.Token, ErrClosed: errClientClosed}
-	connections.SoftWaits = func() bool { return c.router.Topology().Version.Allows(clusterversion.ProgressReports) }
 	if c.local == nil { // the links of a node reach only its own cluster
 		connections.Cluster = c.router.Incarnation
 	}

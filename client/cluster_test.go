@@ -43,8 +43,8 @@ type cluster struct {
 
 	mu       sync.Mutex
 	topology shard.Topology
-	format   kvpb.Format // in the status of every node
-	calls    []called    // every write that reached a replica
+	step     clusterversion.Step // in the status of every node
+	calls    []called            // every write that reached a replica
 
 	holds []store.Hold // every renewal or release of a view
 }

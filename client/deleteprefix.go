@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -38,8 +37,7 @@ type PrefixResult struct {
 // command deletes more than 4096 keys, or more than 1 MiB of them, watches that overlap the prefix get no events for
 // it, and fail with Compacted.
 //
-// On ap, and on cp at cluster version 1, it scans the keys and deletes them one by one, in batches. That also needs
-// permission to read.
+// On ap it scans the keys and deletes them one by one, in batches. That also needs permission to read.
 //
 // It stops at the first error. If some keys may have been deleted by then, the error is one that
 // MaybeApplied. Call it again to delete the rest.
@@ -126,9 +124,6 @@ func (d *prefixDelete) inGroup(ctx context.Context, ks *shard.Keyspace, shard ui
 	inGroup := append(forCommand(store.Command{Op: store.Delete}, slices.Clip(opts)), InGroup(shard), WithTimeout(d.timeout))
 	for !d.failed() {
 		r, err := d.k.Write(ctx, d.command, inGroup...)
-		if clusterversion.Refused(d.command, err) {
-			return d.keyByKey(ctx, shard, opts)
-		}
 		if d.deleted.add(r.Deleted); err != nil || !r.More {
 			return err
 		}

@@ -11,11 +11,8 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/protocol/token"
-	"github.com/dialkv/dialkv/internal/testing/storetest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -66,77 +63,6 @@ func onFirstDelete(t *testing.T, ks *client.Keyspace, prefix string, f func()) (
 		}
 	}()
 	return func() { <-done }
-}
-
-// modelled serves the cp keyspace from a model with 800 keys, as nodes that count all at once would.
-// intercept may refuse a write, and may use the model.
-func modelled(t *testing.T, w *cluster, intercept func(model contract.Replica, c store.Command) error) contract.Replica {
-	t.Helper()
-	model := storetest.NewModel(store.CP, 0)
-	for i := range 800 {
-		_, err := model.Write(t.Context(), store.Command{Op: store.Put, Key: fmt.Sprintf("old/%04d", i)})
-		must(t, err)
-	}
-	w.each(func(n *node) {
-		n.write = func(ctx context.Context, c store.Command) (store.Result, error) {
-			if err := intercept(model, c); err != nil {
-				return store.Result{}, err
-			}
-			c.After = nil // the model has its own format of entries
-			r, err := model.Write(ctx, c)
-			r.Entry = revision(r.Revision)
-			return r, err
-		}
-		n.read = func(ctx context.Context, q store.Query) (store.Page, error) {
-			if q.After = nil; q.Count {
-				return store.Page{}, &store.Error{Code: store.Unavailable, Msg: "the deadline came while waiting for the count, which had come to 7"}
-			}
-			page, err := model.Read(ctx, q)
-			if next, err := token.ParsePage(page.Next); err == nil {
-				next.Node = n.name
-				page.Next = next.Encode()
-			}
-			page.Entry = revision(page.Revision)
-			return page, err
-		}
-	})
-	return model
-}
-
-// At version 1 the leader is of an earlier release. At version 2 it has not yet taken the last step.
-func TestDeletePrefixGoesKeyByKeyUntilTheUpgradeIsFinished(t *testing.T) {
-	linktest.Large(t)
-	for version, refusal := range map[clusterversion.Version]store.Code{1: store.Invalid, 2: store.Unsupported} {
-		world(t, store.CP, func(t *testing.T, w *cluster) {
-			w.setVersion(version, 0)
-			model := modelled(t, w, func(model contract.Replica, c store.Command) (err error) {
-				if c.Op == store.DeletePrefix {
-					return refusal
-				}
-				if c.Key == "old/0000" { // a key that is written meanwhile stays
-					_, err = model.Write(t.Context(), store.Command{Op: store.Put, Key: "old/0799", Value: []byte("new")})
-				}
-				return err
-			})
-			var reports []uint64
-			r, err := w.keyspace().DeletePrefix(t.Context(), "old/", client.OnProgress(func(keys uint64) { reports = append(reports, keys) }))
-			if err != nil || r != (client.PrefixResult{Deleted: 799, Changed: 1}) || !slices.Equal(reports, []uint64{256, 512, 768, 799}) {
-				t.Errorf("after %s: got %+v, %v, and the reports %v", refusal, r, err, reports)
-			}
-			if page, _ := model.Read(t.Context(), store.Query{Limit: 10}); len(page.Items) != 1 || string(page.Items[0].Values[0]) != "new" {
-				t.Errorf("after %s: %+v are left", refusal, page.Items)
-			}
-		})
-	}
-}
-
-func TestCountListsTheKeysIfANodeCannotCountThemInTime(t *testing.T) {
-	world(t, store.CP, func(t *testing.T, w *cluster) {
-		modelled(t, w, func(contract.Replica, store.Command) error { return nil })
-		if n, err := w.keyspace().Count(t.Context(), store.Query{Prefix: "old/"}); n != 800 || err != nil {
-			t.Errorf("got %d, %v", n, err)
-		}
-	})
 }
 
 func TestDeletePrefixRepeatsTheCommandWhileKeysAreLeft(t *testing.T) {

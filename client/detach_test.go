@@ -35,7 +35,7 @@ func TestIfUnchangedFailsInAKeyspaceThatWasCreatedAgain(t *testing.T) {
 		_, old := create()
 		must(t, c.Client().DeleteKeyspace(ctx, "ks"))
 		ks, item := create()
-		old.Revision = item.Revision // as in a cluster whose upgrade is not finished
+		old.Revision = item.Revision // so that only the keyspace differs
 		wantCode(t, errOf(ks.Put(ctx, "k", nil, client.IfUnchanged(old))), store.Conflict)
 		must(t, errOf(ks.Put(ctx, "k", nil, client.IfUnchanged(item))))
 		wantCode(t, errOf(ks.Put(ctx, "k", nil, client.IfUnchanged(item))), store.Conflict)

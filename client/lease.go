@@ -294,7 +294,6 @@ func (k *Keyspace) leaseShards(ctx context.Context, opts []Option) (keyspaceID u
 // Fenced. cp only.
 //
 // The change is a write: the key gets a new revision and version, and watches see a put of the same value.
-// It is Unsupported at cluster version 1.
 func (k *Keyspace) SetTTL(ctx context.Context, key string, ttl time.Duration, opts ...Option) (Result, error) {
 	r, err := k.Write(ctx, store.Command{Op: store.SetTTL, Key: key, TTL: ttl}, opts...)
 	return resultOf(&r), err

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
@@ -11,7 +10,6 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client/internal/route"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
@@ -119,8 +117,7 @@ func (l *Lock) Detach() *Lease {
 // al., "ZooKeeper", USENIX ATC 2010, 2.4).
 //
 // One put creates the key and its lease, and its answer names the key ahead. So a free lock takes one
-// request. Before cluster version 3, and in earlier releases, the lease is granted first and the key is named
-// after it; both kinds share a queue.
+// request. Stored queues of cluster versions 1 and 2 have keys that are named after their leases.
 //
 // A restore or a recovery keeps only the oldest candidate of a queue. It recognizes candidates by their names
 // together with their leases (see backup.SplitWaiters), so neither may change.
@@ -255,14 +252,6 @@ func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*q
 	}
 	key, sent := q.newKey(), time.Now()
 	put := store.Command{Op: store.Put, Key: key, Value: value, TTL: ttl, Enqueue: true}
-	lease, err := q.grantFirst(ctx, ttl)
-	if err != nil {
-		return nil, standing{}, err
-	}
-	if lease != nil {
-		q.k, key = lease.k, fmt.Sprintf("%s%016x", q.prefix, lease.ID())
-		put.Key, put.TTL, put.Lease = key, 0, lease.ID()
-	}
 	r, err := q.k.Write(ctx, put, Create(), In(q.session))
 	if err != nil {
 		if store.AsError(err).MaybeApplied() {
@@ -270,9 +259,7 @@ func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*q
 		}
 		return nil, standing{}, err
 	}
-	if lease == nil {
-		lease = q.k.granted(key, r, sent, ttl)
-	}
+	lease := q.k.granted(key, r, sent, ttl)
 	if lease.untilRenewal() < 0 { // the put has waited, and the group counts the TTL from when it was applied
 		_ = lease.KeepAlive(ctx, In(q.k.c.NewSession())) // checkHeld reports a lost lease
 	}
@@ -287,20 +274,6 @@ func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*q
 		return s, standing{}, nil
 	}
 	return s, standing{r.Ahead, r.Revision}, nil
-}
-
-// grantFirst grants the lease of a candidate if the cluster version does not let its put do that. The put would get
-// an ordinary TTL, and a restore could not tell its key from one of the application. Otherwise it returns nil.
-func (q queue) grantFirst(ctx context.Context, ttl time.Duration) (*Lease, error) {
-	needed := func() bool { return !q.k.c.router.Topology().Version.Allows(clusterversion.LockLeases) }
-	if !needed() {
-		return nil, nil
-	}
-	lease, err := q.k.Grant(ctx, q.prefix, ttl, In(q.session))
-	if errors.Is(err, store.Denied) && !needed() { // a new client knows the version only now; the put's denial names the queue
-		return nil, nil
-	}
-	return lease, err
 }
 
 // startUpkeep starts the goroutines that keep the place and notice its loss.
@@ -400,7 +373,7 @@ func (s *queuePlace) checkHeld() error {
 }
 
 // locate reads the position of the place. It returns an error if its key is gone. A node responds with two keys,
-// or with the whole queue if it runs an earlier release.
+// or with the whole queue if there are too many keys under its prefix.
 func (s *queuePlace) locate(ctx context.Context, level store.Level) (standing, error) {
 	var ahead store.Item
 	own := false

@@ -212,7 +212,7 @@ func TestWaiterThatLeavesDoesNotPassOnTheLock(t *testing.T) {
 	})
 }
 
-// With so many keys the node responds as one of an earlier release: with the whole queue, and without the key ahead.
+// With so many keys the node responds with the whole queue, and without the key ahead.
 func TestLockReadsTheQueueIfTheNodeDoesNotTell(t *testing.T) {
 	linktest.Large(t)
 	whole(t, 1, func(t *testing.T, _ *localcluster.Memory, ks *client.Keyspace) {
@@ -296,28 +296,6 @@ func TestPutThatArrivesAfterItsWithdrawalLeavesNoKey(t *testing.T) {
 		if !applied.Load() || present.Load() {
 			t.Errorf("the put was applied: %v; its key is left: %v", applied.Load(), present.Load())
 		}
-	})
-}
-
-// A replica of an earlier release would end the lease with its key, and so differ from the others.
-func TestLeaseOfAnEnqueueEndsWithItsKeyUntilTheUpgradeIsFinished(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		m, err := localcluster.NewMemory(within(t, time.Minute), localcluster.MemoryConfig{Nodes: 3, Seed: 1, OldFormat: true})
-		must(t, err)
-		defer func() { must(t, m.Close()) }()
-		c := join(t, m, "")
-		must(t, errOf(c.CreateKeyspace(t.Context(), client.KeyspaceConfig{Name: "ks", Mode: store.CP})))
-		ks := c.Keyspace("ks")
-		l, err := ks.Lock(t.Context(), "job", time.Second)
-		must(t, err)
-		wantCode(t, errOf(ks.Lock(within(t, 5*time.Second), "job", time.Minute)), store.Unavailable)
-		must(t, l.Unlock(t.Context()))
-
-		const key = "lock/{job}/kbl0000000000000" // as release 0.4.0 writes it
-		r, err := ks.Write(t.Context(), store.Command{Op: store.Put, Key: key, TTL: time.Minute, Enqueue: true}, client.Create())
-		must(t, err)
-		must(t, errOf(ks.Delete(t.Context(), key)))
-		wantCode(t, ks.Lease(key, r.Lease).Revoke(t.Context()), store.NotFound)
 	})
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/backup"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -88,8 +87,7 @@ func (k *Keyspace) findSuccessor(ctx context.Context, ks *shard.Keyspace, err er
 		return err
 	case e.Code == store.NoSuchKeyspace:
 		_ = k.c.contact(ctx, k.name) // err says more
-	case e.Code == store.Compacted && e.Reason == store.KeyspaceMigrated,
-		rejectedHere && k.c.router.Topology().Version.Allows(clusterversion.Migrations):
+	case e.Code == store.Compacted && e.Reason == store.KeyspaceMigrated, rejectedHere:
 		limit, cancel := health.WithAttemptDeadline(ctx)
 		defer cancel()
 		_ = k.c.discovery.Fetch(limit, k.name) // err says more

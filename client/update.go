@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
@@ -95,11 +94,11 @@ func (k *Keyspace) replace(ctx context.Context, item Item, change func(Item) ([]
 		return Result{Proof: item.Proof}, false, nil
 	}
 	if cmd.Op == store.Put && w.ttl == nil && w.lease == nil && !w.keepTTL {
-		k.keepExpiry(&cmd, item)
+		cmd.KeepTTL = item.Lease != 0 // unlike naming the lease, this needs no permission for it
+		cmd.InheritExpiry = item.Lease == 0 && item.TTL() != 0
 	}
 	r, err := k.Write(ctx, cmd, forCommand(cmd, opts)...)
-	leaseEnded := cmd.Lease != 0 && errors.Is(err, store.NotFound) // and the key was deleted with it
-	return resultOf(&r), keyChanged(err) || leaseEnded || errors.Is(err, store.TooManySiblings), err
+	return resultOf(&r), keyChanged(err) || errors.Is(err, store.TooManySiblings), err
 }
 
 // awaitTurn is turns.take with a limit. After that the update goes on out of turn, so a function that is slow,
@@ -170,25 +169,6 @@ func superseding(mode store.Mode, item Item) store.Command {
 		return store.Command{Key: item.Key, If: store.Condition{Kind: store.IfRevision, Revision: item.Revision}}
 	}
 	return store.Command{Key: item.Key, If: store.Condition{Kind: store.IfAbsent}}
-}
-
-// keepExpiry makes a put keep the lease or the TTL of the item.
-func (k *Keyspace) keepExpiry(put *store.Command, item Item) {
-	if item.Lease != 0 && k.c.router.Topology().Version.Allows(clusterversion.TTLWrites) {
-		put.KeepTTL = true // unlike naming the lease, this needs no right to it
-		return
-	}
-	put.Lease, put.TTL = item.Lease, remainingTTL(item)
-	put.InheritExpiry = put.TTL != 0
-}
-
-// remainingTTL returns the TTL with which a put roughly keeps that of an ap item, or 0. It is for nodes of earlier
-// releases, which ignore InheritExpiry and may refuse less than store.MinTTL.
-func remainingTTL(item Item) time.Duration {
-	if item.Lease != 0 || item.TTL() == 0 {
-		return 0
-	}
-	return min(max(item.TTL(), store.MinTTL), store.MaxKeyTTL)
 }
 
 // keyChanged reports whether a write failed because of its condition on the key, and not because

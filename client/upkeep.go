@@ -11,7 +11,6 @@ import (
 	"github.com/dialkv/dialkv/client/internal/call"
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -56,9 +55,9 @@ func (c *Client) compactIfDue(ctx context.Context, s *Session, keep uint64) {
 	if s.own != nil {
 		limit = token.Large
 	}
-	due := size.Exceeds(limit, false) && last.running == nil && // most calls need no look at the topology
+	due := size.Exceeds(limit, false) && last.running == nil && // most calls need no look at ctx
 		(size.Bytes >= last.left+compactAgainBytes || time.Since(last.ended) >= compactAgainAfter) &&
-		size.Exceeds(limit, c.router.Topology().Version.Allows(clusterversion.ManyGroupDeps) && !token.ShortensEarly(ctx))
+		size.Exceeds(limit, !token.ShortensEarly(ctx))
 	if due {
 		s.compaction.running = make(chan struct{})
 	}
@@ -108,7 +107,7 @@ func (c *Client) wholeToken(ctx context.Context, s *Session) ([]byte, error) {
 		case tooLarge == nil || compacted:
 			return tok, tooLarge
 		case running == nil:
-			if err := c.compact(ctx, s, 0); err != nil && store.AsError(err).Code != store.Unsupported {
+			if err := c.compact(ctx, s, 0); err != nil {
 				return nil, err
 			}
 			compacted = true
@@ -272,9 +271,6 @@ func (c *Client) askAboutSession(ctx context.Context, op, method string, tok *to
 		limit := deadline.With(ctx, k.Wait.Until)
 		defer limit.Free()
 		came, err := cc.Unary(limit, method, request, response)
-		if err != nil && store.AsError(err).Code == store.Unsupported {
-			return transport.Answered, err
-		}
 		if refused := protocol.FromError(response.GetError()); err == nil && refused != nil {
 			return transport.Answered, refused
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,63 +18,61 @@ import (
 func (k keeper) Status(context.Context, *kvpb.StatusRequest) (*kvpb.StatusResponse, error) {
 	k.n.cluster.mu.Lock()
 	defer k.n.cluster.mu.Unlock()
-	return &kvpb.StatusResponse{}, nil
+	return &kvpb.StatusResponse{UpgradeStep: uint32(k.n.step)}, nil
 }
 
-// setVersion sets the version in the topology, and the format in the status of the nodes.
-func (w *cluster) setVersion(v clusterversion.Version, format kvpb.Format) {
-	w.change(func(t *shard.Topology) { t.Version, w.format = v, format })
+// setVersion sets the version in the topology, and the step of the nodes' directories.
+func (w *cluster) setVersion(v clusterversion.Version, step clusterversion.Step) {
+	w.change(func(t *shard.Topology) { t.Version, w.step = v, step })
 }
 
-func (w *cluster) hasReceived(op store.Op) bool {
-	return slices.ContainsFunc(w.writes(), func(c called) bool { return c.Op == op })
-}
-
-func TestCommandIsSentOnlyIfTheClusterVersionAllowsIt(t *testing.T) {
+func TestCallsFailAtOnceIfTheClusterVersionIsTooLow(t *testing.T) {
+	six := clusterversion.Oldest.Step()
 	for name, c := range map[string]struct {
 		version clusterversion.Version
-		format  kvpb.Format
+		step    clusterversion.Step
 		want    error
 	}{
-		"version 1":         {version: 1, want: store.Unsupported},
-		"version 2":         {version: 2},
-		"0.2.0":             {want: store.Unsupported},
-		"0.3.0, unfinished": {format: kvpb.Format_FORMAT_OLD, want: store.Unsupported},
-		"0.3.0, prepared":   {format: kvpb.Format_FORMAT_PREPARED, want: store.Unsupported},
-		"0.3.0, finished":   {format: kvpb.Format_FORMAT_NEW},
+		"no version":        {want: store.Unsupported},
+		"6 is prepared":     {version: 5, step: six - 1, want: store.Unsupported},
+		"6 is in use":       {version: 6, step: six},
+		"the catalog lags":  {version: 1, step: six},
+		"the newest in use": {version: clusterversion.Newest, step: clusterversion.Newest.Step()},
 	} {
 		for _, at := range []string{"", "n2"} {
 			world(t, store.CP, func(t *testing.T, w *cluster) {
-				w.setVersion(c.version, c.format)
-				ks := w.open(func(cfg *client.Config) { cfg.At = at }).Keyspace("ks")
+				w.setVersion(c.version, c.step)
+				ks, began := w.open(func(cfg *client.Config) { cfg.At = at }).Keyspace("ks"), time.Now()
 				_, err := ks.SetTTL(t.Context(), "k", time.Hour)
-				if sent := w.hasReceived(store.SetTTL); !errors.Is(err, c.want) || sent != (c.want == nil) {
-					t.Errorf("%s, at %q: got %v, want %v; sent: %v", name, at, err, c.want, sent)
+				sent := slices.ContainsFunc(w.writes(), func(c called) bool { return c.Op == store.SetTTL })
+				if !errors.Is(err, c.want) || sent != (c.want == nil) || time.Since(began) > time.Second {
+					t.Errorf("%s, at %q: got %v after %v, want %v; sent: %v", name, at, err, time.Since(began), c.want, sent)
+				}
+				if err != nil && !strings.Contains(store.AsError(err).Try, "kvctl of 0.9.0") {
+					t.Errorf("%s, at %q: %v lacks the upgrade step", name, at, err)
 				}
 			})
 		}
 	}
 }
 
-func TestClientUsesAVersionAsSoonAsTheClusterHasIt(t *testing.T) {
+func TestClientWorksAsSoonAsTheClusterIsUpgraded(t *testing.T) {
 	world(t, store.CP, func(t *testing.T, w *cluster) {
-		w.setVersion(1, 0)
+		w.setVersion(5, clusterversion.Version(5).Step())
 		ks := w.keyspace()
-		_, err := ks.RemoveTTL(t.Context(), "k")
-		wantCode(t, err, store.Unsupported)
+		wantCode(t, errOf(ks.Put(t.Context(), "k", nil)), store.Unsupported)
 
-		w.setVersion(2, 0)
-		_, err = ks.RemoveTTL(t.Context(), "k")
-		must(t, err)
+		w.setVersion(6, clusterversion.Version(6).Step())
+		must(t, errOf(ks.Put(t.Context(), "k", nil)))
 	})
 }
 
 func TestClientKeepsTheHighestVersionThatItHasSeen(t *testing.T) {
 	world(t, store.CP, func(t *testing.T, w *cluster) {
 		c := w.open(nil)
-		for _, sent := range []clusterversion.Version{2, 1, 0} {
-			w.setVersion(sent, kvpb.Format_FORMAT_PREPARED)
-			if got, err := c.Topology(t.Context()); err != nil || got.Version != 2 {
+		for _, sent := range []clusterversion.Version{7, 6, 0} {
+			w.setVersion(sent, 0)
+			if got, err := c.Topology(t.Context()); err != nil || got.Version != 7 {
 				t.Errorf("after a node has sent version %d: %d, %v", sent, got.Version, err)
 			}
 		}

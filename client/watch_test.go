@@ -11,9 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -33,14 +35,18 @@ type feed struct {
 
 // feed makes the nodes serve watches. Each has a stream of its own, because only real replicas can share one.
 func (w *cluster) feed() *feed {
-	w.setVersion(clusterversion.SharedWatches.Since()-1, 0)
 	f := &feed{last: 3, more: make(chan struct{})}
 	w.each(func(n *node) {
 		n.scan = func(store.GroupID, store.Query) (store.Page, error) {
 			at, _ := f.state()
 			return store.Page{Revision: at, Entry: revision(at)}, nil
 		}
-		n.watch = func(ctx context.Context, q store.WatchQuery) (contract.Changes, error) { return f.open(n.name, q) }
+		n.watch = func(ctx context.Context, q store.WatchQuery) (contract.Changes, error) {
+			if method, _ := grpc.Method(ctx); method == kvpb.KV_Feed_FullMethodName {
+				return nil, store.Unsupported
+			}
+			return f.open(n.name, q)
+		}
 	})
 	return f
 }

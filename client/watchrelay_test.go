@@ -245,7 +245,7 @@ func TestRelayedWatchWaitsForALargeChangeBetweenNodes(t *testing.T) {
 func TestSingleWatchOfAGroupOpensNoRelay(t *testing.T) {
 	withRelayCluster(t, fewCalls, []string{"cp"}, func(t *testing.T, c *relayCluster) {
 		var asked atomic.Int64
-		ks := c.throughEarlierRelease(&asked)
+		ks := c.countingFeeds(&asked)
 		watchKey(t, ks, 1)[0].Close()
 		watchKey(t, ks, 1)
 		if n := asked.Load(); n != 0 {
@@ -301,7 +301,7 @@ func TestLocksElectionsAndMirrorsLeaveRoomForCalls(t *testing.T) {
 	})
 }
 
-// withoutFeeds is the Front service of releases up to 0.8.0.
+// withoutFeeds is a Front service that counts the requests for feeds, and rejects them.
 type withoutFeeds struct {
 	kvpb.FrontServer
 	asked *atomic.Int64
@@ -312,26 +312,8 @@ func (f withoutFeeds) Feed(stream kvpb.Front_FeedServer) error {
 	return kvpb.UnimplementedFrontServer{}.Feed(stream)
 }
 
-func TestWatchesHaveOwnStreamsAtANodeThatRelaysNoFeeds(t *testing.T) {
-	withRelayCluster(t, fewCalls, bothModes, func(t *testing.T, c *relayCluster) {
-		var asked atomic.Int64
-		ks := c.throughEarlierRelease(&asked)
-		watches := watchKey(t, ks, 10)
-		time.Sleep(30 * time.Second)
-		putText(t, ks, "k", "v")
-		wantAtAll(t, watches, "k=v")
-		if n := asked.Load(); n != 1 {
-			t.Errorf("the client has asked for %d feeds, want 1", n)
-		}
-		time.Sleep(45 * time.Second)
-		if asked.Load() == 1 {
-			t.Error("the client never asks again, although the node may have been upgraded")
-		}
-	})
-}
-
-// throughEarlierRelease returns the keyspace of a client whose node lacks Front.Feed, and counts the calls of that.
-func (c *relayCluster) throughEarlierRelease(asked *atomic.Int64) *client.Keyspace {
+// countingFeeds returns the keyspace of a client whose node counts and rejects the calls of Front.Feed.
+func (c *relayCluster) countingFeeds(asked *atomic.Int64) *client.Keyspace {
 	node, err := c.Node(c.outsider)
 	must(c.t, err)
 	server, listener := rpc.NewServer(rpc.Config{Node: node.(rpc.Node), Admin: kvpb.UnimplementedAdminServer{}}), bufconn.Listen(1<<20)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client/internal/needs"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
@@ -83,11 +82,6 @@ func (k *Keyspace) write(ctx context.Context, w *groupWrite, opts []Option) (err
 	}
 	timed := k.c.timeout.limit(ctx, o.timeout)
 	defer timed.Free()
-	if f, ok := clusterversion.NeededBy(*c); ok {
-		if err := k.checkVersion(timed, f); err != nil {
-			return store.AsError(err).WithCall(unfenced.Name(), k.name, store.GroupID{}, "")
-		}
-	}
 	var recordResult func(store.Result, error)
 	if k.recorder != nil {
 		recordResult = k.recordWrite(ctx, o.session, *unfenced, fence != nil)
@@ -101,22 +95,6 @@ func (k *Keyspace) write(ctx context.Context, w *groupWrite, opts []Option) (err
 		recordResult(w.result, err)
 	}
 	return err
-}
-
-// checkVersion returns the refusal of f if the keyspace is cp and the cluster version does not allow f. It
-// fetches the topology before it refuses, because the upgrade may have just been finished.
-func (k *Keyspace) checkVersion(ctx context.Context, f clusterversion.Feature) error {
-	if k.c.router.Topology().Version.Allows(f) {
-		return nil
-	}
-	ks, err := k.c.lookUp(ctx, k.name)
-	if err != nil {
-		return err
-	}
-	if v := k.c.router.Topology().Version; ks.Mode == store.CP && v != 0 && !v.Allows(f) {
-		return f.Refusal()
-	}
-	return nil
 }
 
 // routeWrite writes to the keyspace that currently has the name.

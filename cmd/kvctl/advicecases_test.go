@@ -206,8 +206,6 @@ var adviceCases = []adviceCase{
 	// An upgrade that is not finished.
 	{cluster: upgrading, line: "cluster status", hint: "when all nodes run this release: `kvctl cluster upgrade`"},
 	{cluster: upgrading, line: "doctor", hint: "`kvctl cluster upgrade`, once all nodes run this release and you will not need to downgrade"},
-	{cluster: upgrading, line: "keyspace alter orders --quota 1MiB", hint: "`kvctl cluster upgrade`, when all nodes run this release"},
-	{cluster: upgrading, line: "keyspace create wide --mode ap --groups 65", hint: "`kvctl cluster upgrade`, or at most … groups"},
 	{
 		cluster: upgrading, line: "cluster upgrade --dry-run",
 		hint: "all nodes are ready; `kvctl cluster upgrade` raises the cluster to version …, after which you cannot downgrade",

@@ -20,7 +20,6 @@ type pair struct {
 	ours, theirs *redistest.Client
 	multi        bool
 	queued       []string
-	absent       []string // keys that did not exist when they were watched, in a cluster of an old version
 }
 
 func (p *pair) ask(command string) (ours, theirs redistest.Reply) {
@@ -31,7 +30,6 @@ func (p *pair) ask(command string) (ours, theirs redistest.Reply) {
 type comparison struct {
 	t       *testing.T
 	gen     *generator
-	old     bool // the cluster has version 1
 	connect func() *pair
 	pairs   []*pair
 	checker *pair // reads the keys after each command
@@ -40,22 +38,14 @@ type comparison struct {
 }
 
 func TestRandomCommandsAreAnsweredAsByRedis(t *testing.T) {
-	t.Run("by default", func(t *testing.T) { compareWithRedis(t, startRedis(t), false) })
-	t.Run("before an upgrade is finished", func(t *testing.T) {
-		linktest.Bulk(t)
-		compareWithRedis(t, startRedis(t), true)
-	})
-}
-
-func compareWithRedis(t *testing.T, addr string, old bool) {
-	ours := startNode(t, old)
+	addr, ours := startRedis(t), startNode(t)
 	seeds, steps := 1, 800
 	if linktest.IsLong() {
 		seeds, steps = 5, 4000
 	}
 	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			run := &comparison{t: t, old: old, gen: &generator{Rand: rand.New(rand.NewPCG(seed, 0))}, seen: make(map[string]bool)}
+			run := &comparison{t: t, gen: &generator{Rand: rand.New(rand.NewPCG(seed, 0))}, seen: make(map[string]bool)}
 			run.connect = func() *pair { return &pair{ours: redistest.Dial(t, ours), theirs: redistest.Dial(t, addr)} }
 			run.checker, run.pairs = run.connect(), []*pair{run.connect(), run.connect(), run.connect()}
 			run.reset()
@@ -95,7 +85,6 @@ func (c *comparison) sendUnseen() {
 // send sends a command to both servers, and ends the test if the replies differ.
 func (c *comparison) send(p *pair, command string) {
 	name := nameOf(command)
-	mayMiss := name == "EXEC" && len(c.absent(p.absent)) > 0
 	ours, theirs := p.ask(command)
 	if p != c.checker {
 		c.log = append(c.log, fmt.Sprintf("%d: %s -> %.80v", slices.Index(c.pairs, p), command, theirs))
@@ -104,7 +93,7 @@ func (c *comparison) send(p *pair, command string) {
 		c.loadScripts(p.queued)
 	}
 	switch {
-	case name == "EXEC" && p.multi && differsByDesign(ours, theirs, mayMiss):
+	case name == "EXEC" && p.multi && differsByDesign(ours, theirs):
 		c.reset()
 		return
 	case name == "EXEC" && len(ours.Items) == len(p.queued) && len(theirs.Items) == len(p.queued):
@@ -129,12 +118,11 @@ func (c *comparison) loadScripts(queued []string) {
 	}
 }
 
-// differsByDesign reports whether the replies to EXEC show one of two documented differences. A transaction fails
-// as a whole with one of the errors of its commands. At an old cluster version, WATCH can miss that an absent key
-// was created and deleted again.
-func differsByDesign(ours, theirs redistest.Reply, mayMiss bool) bool {
+// differsByDesign reports whether the replies to EXEC show the documented difference: a transaction fails
+// as a whole with one of the errors of its commands.
+func differsByDesign(ours, theirs redistest.Reply) bool {
 	same := func(r redistest.Reply) bool { return reflect.DeepEqual(canonical("EXEC", ours), canonical("EXEC", r)) }
-	return ours.Kind == '-' && slices.ContainsFunc(theirs.Items, same) || mayMiss && theirs.Null && !ours.Null
+	return ours.Kind == '-' && slices.ContainsFunc(theirs.Items, same)
 }
 
 // follow updates the state of a pair after a command.
@@ -151,16 +139,9 @@ func (c *comparison) follow(p *pair, command string, r redistest.Reply) {
 	case r.Kind == '-':
 	case name == "MULTI":
 		p.multi = true
-	case name == "WATCH" && c.old:
-		p.absent = append(p.absent, c.absent(strings.Fields(command)[1:])...)
 	case name == "QUIT":
 		*p = *c.connect()
 	}
-}
-
-// absent returns those of the keys that Redis does not have.
-func (c *comparison) absent(keys []string) []string {
-	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return c.checker.theirs.Do("EXISTS "+key) == ":1" })
 }
 
 // reset gives both servers the same state again.
@@ -226,7 +207,7 @@ func canonical(command string, r redistest.Reply) redistest.Reply {
 
 // Each line of scripts.lua is a script. Lua's own errors have other texts than in Redis.
 func TestScriptsAreAnsweredAsByRedis(t *testing.T) {
-	p := pair{theirs: redistest.Dial(t, startRedis(t)), ours: redistest.Dial(t, startNode(t, false))}
+	p := pair{theirs: redistest.Dial(t, startRedis(t)), ours: redistest.Dial(t, startNode(t))}
 	scripts, err := os.ReadFile("../../internal/frontend/redis/testdata/scripts.lua")
 	if err != nil {
 		t.Fatal(err)
@@ -244,7 +225,7 @@ func TestScriptsAreAnsweredAsByRedis(t *testing.T) {
 
 // Whatever the command is, a script has the same result as in Redis, or it ends and writes nothing.
 func TestScriptsSkipNoCommandOfRedis(t *testing.T) {
-	p := pair{theirs: redistest.Dial(t, startRedis(t)), ours: redistest.Dial(t, startNode(t, false))}
+	p := pair{theirs: redistest.Dial(t, startRedis(t)), ours: redistest.Dial(t, startNode(t))}
 	commands := [][]string{{"nope"}, {"config", "get", "save"}, {"client", "id"}, {"script", "flush"}}
 	for _, c := range p.theirs.Ask("COMMAND").Items {
 		arity, _ := strconv.Atoi(c.Items[1].Text)

@@ -45,8 +45,8 @@ func startRedis(t *testing.T) string {
 }
 
 // startNode starts a node in this process, and returns the address at which it serves a cp keyspace of two groups
-// to clients of Redis. With old, the cluster has version 1.
-func startNode(t *testing.T, old bool) string {
+// to clients of Redis.
+func startNode(t *testing.T) string {
 	t.Helper()
 	network := link.NewNetwork(link.NetworkConfig{})
 	endpoint, err := network.Endpoint("n1")
@@ -54,7 +54,7 @@ func startNode(t *testing.T, old bool) string {
 		t.Fatal(err)
 	}
 	n, stop := nodetest.Start(t, node.Config{
-		Node: "n1", Data: "/n1", Timing: node.Classroom, OldFormat: old, Storage: node.Storage{FS: vfs.NewMem()},
+		Node: "n1", Data: "/n1", Timing: node.Classroom, Storage: node.Storage{FS: vfs.NewMem()},
 		Network: node.Network{Endpoint: endpoint, DialSeed: network.DialClient, Redis: "127.0.0.1:0", RedisKeyspace: "orders"},
 	})
 	t.Cleanup(func() {

@@ -14,9 +14,8 @@ import (
 // budget or circuit breaker.
 
 // Round asks each of the nodes once, and a named leader next. connect limits the time for a connection. It calls note
-// with the result of each attempt and the number of nodes, and goes on with the error that note returns. Round reports
-// whether the call is over.
-func (k *Call) Round(ctx context.Context, nodes []string, connect time.Duration, note func(err *store.Error, nodes int) *store.Error) (over bool) {
+// with the result of each attempt. Round reports whether the call is over.
+func (k *Call) Round(ctx context.Context, nodes []string, connect time.Duration, note func(*store.Error)) (over bool) {
 	r := &k.route
 	if k.attempts == 0 {
 		k.progress.last = errNoMembers
@@ -33,7 +32,8 @@ func (k *Call) Round(ctx context.Context, nodes []string, connect time.Duration,
 		err := k.send(traced)
 		tracing.End(span, err)
 		k.reportAttempt(err)
-		e := note(store.AsError(err), len(r.nodes))
+		e := store.AsError(err)
+		note(e)
 		if e == nil {
 			k.progress.last = nil
 			return true

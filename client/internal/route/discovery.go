@@ -252,8 +252,11 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 	if err != nil {
 		return health.Answered, err
 	}
-	if t.Version == 0 && known.Version < protocol.NewestUnsent {
-		t.Version = versionOf(ctx, cc)
+	if protocol.CheckVersion(max(t.Version, known.Version)) != nil {
+		t.Version, err = confirmVersion(ctx, cc)
+		if err != nil {
+			return health.Answered, err
+		}
 	}
 	if err := d.router.learn(t); err != nil {
 		d.noteOtherCluster(e, t)
@@ -283,13 +286,15 @@ func groupSet(list []*kvpb.GroupRef) map[store.GroupID]bool {
 	return groups
 }
 
-// versionOf returns the cluster version in the status of a node, or 0 if the node does not answer.
-func versionOf(ctx context.Context, cc *transport.Conn) clusterversion.Version {
+// confirmVersion returns the cluster version of a node's data directory, or Unsupported if that is too low. The
+// version in a topology is that of the catalog, which lags in a cluster that has just been founded or raised.
+func confirmVersion(ctx context.Context, cc *transport.Conn) (clusterversion.Version, error) {
 	s := new(kvpb.StatusResponse)
 	if _, err := cc.Unary(ctx, kvpb.Admin_Status_FullMethodName, new(kvpb.StatusRequest), s); err != nil {
-		return 0
+		return 0, transport.AsRead(err)
 	}
-	return protocol.StepOf(s).Version()
+	v := protocol.StepOf(s).Version()
+	return v, protocol.CheckVersion(v)
 }
 
 // noteOtherCluster records that a node of another cluster has answered at the endpoint.

@@ -34,6 +34,11 @@ type fetched struct {
 // isFinal reports whether a result ends the race.
 func isFinal(err error) bool { return err == nil || store.AsError(err).Code == store.NoSuchKeyspace }
 
+// isRefusal reports whether a node has rejected the client's credentials, or the client that node's cluster version.
+func isRefusal(e *store.Error) bool {
+	return e.Code == store.Unauthenticated || e.Code == store.Unsupported
+}
+
 // run asks the endpoints until the race has a final result. It starts with the first, adds one after each failure,
 // and adds a wave after each head start. It returns the endpoints that were slow to fail. No request outlives it.
 func (r *race) run(ctx context.Context, waiting []transport.Endpoint) (slow []transport.Endpoint) {
@@ -86,11 +91,11 @@ func (r *race) ask(ctx context.Context, e transport.Endpoint) fetched {
 	return fetched{e, time.Since(began), err}
 }
 
-// note records the result of a request. Unauthenticated, or a node's response about the keyspace, says more than that
+// note records the result of a request. A refusal, or a node's response about the keyspace, says more than that
 // other endpoints are unreachable.
 func (r *race) note(err error) {
 	had, got := store.AsError(r.err), store.AsError(err)
-	if !isFinal(r.err) && (isFinal(err) || had.Code != store.Unauthenticated && (had.Op != "topology" || got.Keyspace != "")) {
+	if !isFinal(r.err) && (isFinal(err) || (!isRefusal(had) && (isRefusal(got) || had.Op != "topology" || got.Keyspace != ""))) {
 		r.err = err
 	}
 }

@@ -179,7 +179,7 @@ func (r *Router) learn(t shard.Topology) error {
 		r.entry = t.Node
 	}
 	r.fetched = time.Now()
-	t.Version = max(t.Version, last.Version) // it only grows, and not every node sends it
+	t.Version = max(t.Version, last.Version) // it only grows
 	if t.Revision < last.Revision {
 		last.Version = t.Version
 		r.topology.Store(&last)

@@ -148,16 +148,3 @@ func TestExtraConnectionToAnotherNodeIsNotUsed(t *testing.T) {
 		})
 	}
 }
-
-// Clients of release 0.7.0 rely on the limit to keep large responses off their first connection.
-func TestNodeHonorsTheSizeLimitOfAGet(t *testing.T) {
-	onLine(t, func(t *testing.T, l *line) {
-		size := uint32(len("k") + len(l.node.value))
-		for limit, want := range map[uint32]store.Code{0: "", size: "", size - 1: store.TooLarge} {
-			x := &Exchange{Request: &kvpb.ReadRequest{Keyspace: "ks", Key: "k", PageBytes: limit}, Response: new(kvpb.ReadResponse)}
-			if _, err := l.exchange(t.Context(), x); err != nil || x.Response.GetError().GetCode() != string(want) {
-				t.Errorf("limit %d: %v, %v", limit, x.Response.GetError(), err)
-			}
-		}
-	})
-}

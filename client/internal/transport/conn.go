@@ -156,8 +156,7 @@ func (cc *Conn) Unreachable(cause error) error {
 // setWait puts the node's time into a request, and reports whether that replaces the deadline of ctx. It does so for
 // a soft deadline: the time then starts when the request has arrived, and the node may extend it.
 func (cc *Conn) setWait(ctx context.Context, w *Wait, request proto.Message) (soft bool) {
-	allowed := cc.pool.cfg.SoftWaits
-	soft = deadline.IsSoft(ctx) && allowed != nil && allowed()
+	soft = deadline.IsSoft(ctx)
 	switch r := request.(type) {
 	case *kvpb.ReadRequest:
 		r.WaitNs = w.nodeWait(ctx)

@@ -323,7 +323,6 @@ func TestTimeInTheQueueShortensOnlyAFixedDeadline(t *testing.T) {
 	const timeout, queued = 2 * time.Second, 1500 * time.Millisecond
 	for soft, want := range map[bool]time.Duration{false: timeout - queued, true: timeout} {
 		onLine(t, func(t *testing.T, l *line) {
-			l.conns.cfg.SoftWaits = func() bool { return true }
 			link := clogged{make(chan time.Duration), make(chan struct{})}
 			stream := multiplex.NewStream(link, multiplex.Options{})
 			l.stream.Store(stream)

@@ -46,8 +46,6 @@ type Config struct {
 	Token     string                   // or ""
 	Cluster   func() shard.Incarnation // for which calls are meant; nil: any
 	ErrClosed error                    // the cause of errors after Close
-	// SoftWaits reports whether all nodes know the field wait_ns of writes and of the Front service. It may be nil.
-	SoftWaits func() bool
 }
 
 // Pool holds one connection for each endpoint that was called.
@@ -221,7 +219,7 @@ func (w wire) Read(b []byte) (int, error) {
 // A large write that takes blockedWrite has waited for the other end to accept data.
 const blockedWrite = 20 * time.Millisecond
 
-// Write notes the progress of an upload even without receipts, which earlier releases and gRPC proxies do not send.
+// Write notes the progress of an upload even without receipts, which gRPC proxies do not send.
 func (w wire) Write(b []byte) (int, error) {
 	began := time.Now()
 	n, err := w.Conn.Write(b)

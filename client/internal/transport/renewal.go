@@ -55,7 +55,7 @@ func (p *Pool) retireIfSuperseded(e Endpoint) {
 		p.retired = append(p.retired, cc)
 	}
 	p.mu.Unlock()
-	for _, old := range expired { // nodes of release 0.8.0 and earlier do not close them
+	for _, old := range expired {
 		_ = old.Close() // fails only if it was closed before
 	}
 }

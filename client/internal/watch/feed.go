@@ -86,9 +86,8 @@ func newFeed(cfg *Config, ks *shard.Keyspace, group store.GroupID) *feed {
 	return &feed{cfg: cfg, ks: ks, group: group, subscriptions: make(map[uint64]*subscription), hasRequests: make(chan struct{}, 1)}
 }
 
-// run serves the subscribers from one node after the other, until there are none or an error ends the feed. It calls
-// unsupported if a node lacks the call.
-func (f *feed) run(life context.Context, unsupported func()) {
+// run serves the subscribers from one node after the other, until there are none or an error ends the feed.
+func (f *feed) run(life context.Context) {
 	var stream *transport.FeedStream
 	var node string
 	connect := func(ctx context.Context) error {
@@ -98,9 +97,6 @@ func (f *feed) run(life context.Context, unsupported func()) {
 		}
 		stream, node, err = f.cfg.Client.OpenFeed(life, ctx, f.ks, open, node)
 		switch {
-		case errors.Is(err, store.Unsupported): // releases up to 0.8.0 relay no feeds
-			unsupported()
-			return errFeedOver
 		case errors.Is(err, store.Overloaded):
 			return errNoRoom
 		case isStranded(f.ks, err):

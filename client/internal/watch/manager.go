@@ -11,7 +11,6 @@ import (
 	"github.com/dialkv/dialkv/client/internal/background"
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/transport"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/feed/keyindex"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -77,10 +76,7 @@ func NewManager(cfg Config) *Manager {
 // usesFeeds reports whether a watcher of the group should try to join a feed. A relayed feed costs its node twice the
 // memory of a single watch, which the node's own client shares with those of other clients. So it needs two watchers.
 func (m *Manager) usesFeeds(group store.GroupID) bool {
-	if m.cfg.Relayed && !m.sharing.hasSeveral(group) {
-		return false
-	}
-	return m.sharing.isSupported() && m.cfg.Router.Topology().Version.Allows(clusterversion.SharedWatches)
+	return !m.cfg.Relayed || m.sharing.hasSeveral(group)
 }
 
 // subscribe subscribes an inbox to a feed, for the keys and from the position of r. It fails if the node
@@ -126,7 +122,7 @@ func (m *Manager) addToFeed(ks *shard.Keyspace, key feedKey, s *subscription, jo
 		if key.leader != "" {
 			life = route.PreferLeader(life)
 		}
-		f.run(life, m.sharing.noteUnsupported)
+		f.run(life)
 	})
 	return f
 }

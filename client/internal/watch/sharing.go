@@ -7,19 +7,14 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-const (
-	// unsupportedFor is how long a client opens no feed after a node has lacked that call. The node may be upgraded.
-	unsupportedFor = time.Minute
-	// releaseTime is how long a node is given to release a stream that the client has closed.
-	releaseTime = 100 * time.Millisecond
-)
+// releaseTime is how long a node is given to release a stream that the client has closed.
+const releaseTime = 100 * time.Millisecond
 
 // sharing holds what the watchers of a client need to choose between a feed and a stream of their own. The zero value
 // is ready for use, and it is safe for concurrent use.
 type sharing struct {
 	mu             sync.Mutex
 	watchers       map[store.GroupID]int
-	noFeedsUntil   time.Time
 	noStreamsUntil time.Time
 }
 
@@ -41,20 +36,6 @@ func (s *sharing) hasSeveral(group store.GroupID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.watchers[group] > 1
-}
-
-// noteUnsupported records that a node has lacked the call for feeds.
-func (s *sharing) noteUnsupported() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.noFeedsUntil = time.Now().Add(unsupportedFor)
-}
-
-// isSupported reports whether no node has lacked the call for feeds within unsupportedFor.
-func (s *sharing) isSupported() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return !time.Now().Before(s.noFeedsUntil)
 }
 
 // reserveRoom delays new streams of single watchers, so that a feed can take the place of one that is being closed.

@@ -88,8 +88,7 @@ func (h *History) Reach() string {
 // change that a read at the keyspace's default level shows when it is called. The options must suit both a
 // read and a watch.
 //
-// It watches the key from the first revision, and again after each gap. Nodes of earlier releases do not say
-// where a gap ends, so with them it returns Compacted if changes are missing.
+// It watches the key from the first revision, and again after each gap.
 func HistoryOf(ctx context.Context, c *client.Client, keyspace, key string, limit int, opts ...client.Option) (History, error) {
 	if err := contract.CheckKey(key); err != nil {
 		return History{}, err

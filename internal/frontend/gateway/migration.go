@@ -38,9 +38,9 @@ func (s *Service) NoteKeyspaces(t shard.Topology) {
 	s.ages.byName = byName
 }
 
-// withKeyspaceID ties a call to the keyspace ID from which its caller has derived it. Clients of earlier releases
-// name a shard without an ID, and would scan only some of the new groups. So they are presumed to mean the old
-// groups until they have had time to learn of a migration.
+// withKeyspaceID ties a call to the keyspace ID from which its caller has derived it. A caller that names a shard
+// without an ID would scan only some of the new groups. So it is presumed to mean the old groups until it has had
+// time to learn of a migration.
 func (s *Service) withKeyspaceID(ctx context.Context, name string, id uint64, namesShard bool) (context.Context, error) {
 	if id == 0 && !namesShard {
 		return ctx, nil

@@ -725,7 +725,7 @@ components:
         then: {$ref: "#/components/schemas/Steps"}
         else: {$ref: "#/components/schemas/Steps"}
     Steps:
-      description: Up to 1024 steps, or 128 at cluster version 1.
+      description: Up to 1024 steps.
       type: array
       items:
         type: object

@@ -164,9 +164,8 @@ func predatesMigration(id string, ks shard.Keyspace) bool {
 
 // idAfter returns the ID of a change. On cp it is SHARD-REVISION for each group, with dots between them.
 //
-// Before an upgrade is finished, revisions begin anew in a keyspace that is created again. So the ID of the
-// keyspace comes first, in the form of a revision of the first shard. Nodes of earlier releases accept that,
-// and use the last revision of each shard.
+// The revisions mean nothing in a keyspace that is created again. So the ID of the keyspace comes first, in the
+// form of a revision of the first shard.
 func (s *eventStream) idAfter(c client.Change) string {
 	if s.mode == store.AP {
 		return c.Resume
@@ -183,8 +182,8 @@ func (s *eventStream) idAfter(c client.Change) string {
 	return string(id)
 }
 
-// parseID returns the revision of each shard in an ID. It returns Compacted if the ID names another keyspace. The
-// IDs of earlier releases name none.
+// parseID returns the revision of each shard in an ID. It returns Compacted if the ID names another keyspace. IDs
+// that callers have stored with earlier releases name none.
 func parseID(id string, keyspaceID uint64, shards []uint32) (map[uint32]uint64, error) {
 	after := make(map[uint32]uint64)
 	if id == "" {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
 	"github.com/dialkv/dialkv/store"
 )
@@ -16,9 +15,6 @@ import (
 // after MULTI and in a script. This file provides the Tx.
 
 // way is how a command reaches its keys. The table of commands has it, and chooseWay returns it.
-//
-// The cluster version does not change the way beforehand, because a leader may refuse what the topology already
-// allows (see clusterversion.Refused). An overlay takes over the steps that were refused.
 type way int
 
 const (
@@ -141,14 +137,11 @@ func (d direct) Do(s store.Step) (store.StepResult, error) {
 	d.conn.server.queues.GiveWay(d.keyspace.Name(), s.Key)
 	c := store.Command{Op: s.Op, Key: s.Key, Value: s.Value, Delta: s.Delta, TTL: s.TTL, KeepTTL: s.KeepTTL}
 	r, err := d.replace(d.ctx, c)
-	if onlyCP && clusterversion.Refused(c, err) {
-		return d.doOnOverlay(s)
-	}
 	d.noteWrite(client.Result{Acked: r.Acked, Proof: r.Proof})
 	return store.StepResult{Found: r.Found, Value: r.Value, Replaced: r.Replaced}, err
 }
 
-// doOnOverlay does a step that the keyspace or the cluster version does not allow as a plain write.
+// doOnOverlay does a step that an ap keyspace does not allow as a plain write.
 func (d direct) doOnOverlay(s store.Step) (r store.StepResult, err error) {
 	err = d.transactAlone(readsFirst, func(tx txn.Tx) (err error) {
 		r, err = tx.Do(s)

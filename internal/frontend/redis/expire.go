@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -72,9 +71,6 @@ func (op *operation) expire() error {
 	}
 	if conditions != (expireIf{}) {
 		key, err := op.tx.Stat(op.args.key())
-		if key.TTL == txn.UnknownTTL && (conditions.gt || conditions.lt) {
-			return txn.ErrUnknownTTL
-		}
 		if err != nil || !conditions.allows(key.TTL, ttl) {
 			op.out.integer(0)
 			return err
@@ -94,9 +90,6 @@ func (op *operation) persist() error {
 // ttl is TTL and PTTL in a transaction.
 func (op *operation) ttl() error {
 	r, err := op.tx.Do(client.GetStep(op.args.key()))
-	if r.Remaining == txn.UnknownTTL {
-		return txn.ErrUnknownTTL
-	}
 	op.answerTTL(r.Found, r.Remaining)
 	return err
 }
@@ -104,9 +97,6 @@ func (op *operation) ttl() error {
 // ttlAlone is TTL and PTTL, also for keys with several values.
 func (k *call) ttlAlone() error {
 	item, err := k.read(k.args.key())
-	if err == nil {
-		item, err = txn.WithTTL(k.ctx, k.keyspace, k.session, item)
-	}
 	k.answerTTL(item.Found, item.TTL())
 	return err
 }

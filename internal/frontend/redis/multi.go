@@ -147,7 +147,7 @@ func (k *call) watchKeys() error {
 }
 
 // noteRead makes the next EXEC fail if a read shows a watched key in another state than WATCH did. The commit
-// cannot tell that after a stale read, or for an absent key before cluster version 3.
+// cannot tell that after a stale read.
 func (k *call) noteRead(key string, item client.Item) {
 	w := k.conn.watch[watchedKey{k.keyspace.Name(), key}]
 	if w != nil && !w.Matches(item.Found, item.Revision) && !mutant.WatchMissesDeletes {

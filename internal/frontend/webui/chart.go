@@ -16,21 +16,6 @@ type chart struct {
 	Links    string      `json:"links"` // link faults during the measurement, in plain sentences
 	Levels   []*levelRow `json:"levels"`
 	Writes   []*writeRow `json:"writes"`
-
-	// The page does not use the following fields. Programs for earlier releases do.
-	Net     string       `json:"net"` // the same as Links
-	Seconds float64      `json:"seconds"`
-	Rows    []summaryRow `json:"rows"`
-}
-
-// summaryRow has the reads of one level in sessions that know nothing of the write, or the first row of writes.
-type summaryRow struct {
-	Level  string `json:"level"` // "put" for writes
-	Bound  string `json:"bound,omitempty"`
-	PACELC string `json:"pacelc,omitempty"`
-	*series
-	Stale  int     `json:"stale"`
-	OldP99 float64 `json:"old_p99_ms"`
 }
 
 // sessionKind says what a session knows of a write. It decides which anomaly it is to miss that write.
@@ -81,7 +66,6 @@ type series struct {
 	LeaderP50 float64 `json:"leader_p50_ms,omitempty"`
 
 	took, tookAtLeader []float64
-	ages               []float64 // of the write at the call of each read that has missed it
 }
 
 // newChart returns a chart without results. The levels must be valid.
@@ -112,15 +96,14 @@ func newChart(k shard.Keyspace, levels []string) chart {
 	return c
 }
 
-// addRead records a read that has begun age milliseconds after its write. It may be called concurrently.
-func (row *levelRow) addRead(kind sessionKind, node string, age float64, r opReply) {
+// addRead records a read. It may be called concurrently.
+func (row *levelRow) addRead(kind sessionKind, node string, r opReply) {
 	row.mu.Lock()
 	defer row.mu.Unlock()
 	s := row.Reads[kind]
 	s.count(r)
 	if r.Outcome == store.OK && len(r.Values) == 0 {
 		s.Missed++
-		s.ages = append(s.ages, age)
 	}
 	if !row.Queues {
 		s.addTime(node, r)
@@ -146,26 +129,17 @@ func (s *series) addTime(node string, r opReply) {
 	}
 }
 
-// summarize computes the times of all series, and Rows.
+// summarize computes the times of all series.
 func (c *chart) summarize() {
 	for _, row := range c.Levels {
 		for _, s := range row.Reads {
 			s.summarize()
 			s.Status = guarantee.StatusOf(s.Prevented, s.Answered > 0, s.Missed > 0)
 		}
-		c.addSummary(summaryRow{Level: row.Level, Bound: row.Bound, PACELC: row.PACELC, series: row.Reads[ofStranger]})
 	}
-	for i, w := range c.Writes {
+	for _, w := range c.Writes {
 		w.summarize()
-		if i == 0 {
-			c.addSummary(summaryRow{Level: "put", series: &w.series})
-		}
 	}
-}
-
-func (c *chart) addSummary(row summaryRow) {
-	row.Stale, row.OldP99 = row.Missed, guarantee.LatencyOf(row.ages).P99
-	c.Rows = append(c.Rows, row)
 }
 
 func (s *series) summarize() {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
-	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -37,7 +36,7 @@ func (p *Page) measure(ctx context.Context, l load) {
 	m := &measurement{page: p, load: l, nodes: p.cfg.Cluster.Nodes()}
 	c := newChart(l.keyspace, l.levels)
 	m.warmUp(ctx, "quorum")
-	began, links := time.Now(), p.currentLinks(ctx)
+	links := p.currentLinks(ctx)
 	m.repeat(ctx, timedAlone, func(i int) { m.timeAlone(ctx, i, c.Levels) })
 	m.warmUp(ctx, "bounded:10s") // an idle replica seldom renews its proof of freshness
 	m.repeat(ctx, measuredRounds, func(i int) {
@@ -54,7 +53,7 @@ func (p *Page) measure(ctx context.Context, l load) {
 	} else if now != "" && now != links {
 		links = "The links changed during the measurement."
 	}
-	c.Links, c.Net, c.Seconds = links, links, time.Since(began).Seconds()
+	c.Links = links
 	c.summarize()
 	p.charts[c.Keyspace] = c
 	p.broker.setTopic("charts", p.charts)
@@ -112,7 +111,6 @@ func (m *measurement) round(ctx context.Context, turn int, w *writeRow) {
 	writer := m.newClient(m.node(turn), key, "")
 	writer.request.W = w.W
 	written := writer.put(ctx)
-	acknowledged := time.Now()
 	w.count(written)
 	w.addTime(m.node(turn), written)
 	if written.Outcome != store.OK || written.Proof == nil {
@@ -129,8 +127,7 @@ func (m *measurement) round(ctx context.Context, turn int, w *writeRow) {
 		for kind, token := range tokens {
 			for _, row := range w.levels {
 				reads.Go(func() {
-					age := format.Milliseconds(time.Since(acknowledged))
-					row.addRead(kind, node, age, m.newClient(node, key, token).get(ctx, row.request))
+					row.addRead(kind, node, m.newClient(node, key, token).get(ctx, row.request))
 				})
 			}
 		}

@@ -36,8 +36,6 @@ func Inspect(ctx context.Context, c Cluster, nodes []string, limit time.Duration
 // problemOf returns the words that follow the name of a node that was not inspected.
 func problemOf(err error) string {
 	switch e := store.AsError(err); e.Code {
-	case store.Unsupported:
-		return "runs a release before 0.5.0, which cannot be inspected"
 	case store.Unavailable, store.Unknown:
 		return "does not respond"
 	default:

@@ -14,7 +14,7 @@ import (
 
 // AddPlacement adds what only the catalog tells: the removals in progress, the intended members of each group,
 // the groups that have no replica on the nodes that answer, and the redundancy of each node. It asks the nodes with
-// the most recent copy first, and each may take limit to answer. It adds nothing if all of them run earlier releases.
+// the most recent copy first, and each may take limit to answer.
 func (s *State) AddPlacement(ctx context.Context, c Cluster, limit time.Duration) {
 	nodes := slices.DeleteFunc(slices.Clone(s.Nodes), func(n Node) bool { return n.Status.GetCatalog() == 0 })
 	slices.SortStableFunc(nodes, func(a, b Node) int { return cmp.Compare(b.Status.GetCatalog(), a.Status.GetCatalog()) })

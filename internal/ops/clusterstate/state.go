@@ -147,6 +147,15 @@ type Replica struct {
 	Size    *uint64 `json:"-"` // bytes of its keys and values; nil if unknown
 }
 
+// CheckVersion returns Unsupported if the cluster version is too low for this release. A node that lacks the catalog
+// may not have joined yet, so its version says nothing.
+func (s State) CheckVersion() error {
+	if !slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Status.GetCatalog() > 0 }) {
+		return nil
+	}
+	return protocol.CheckVersion(s.ClusterVersion)
+}
+
 // New returns the state that the statuses of the nodes show. A status is nil if the node did
 // not answer.
 func New(nodes []string, statuses []*kvpb.StatusResponse) State {
@@ -156,7 +165,7 @@ func New(nodes []string, statuses []*kvpb.StatusResponse) State {
 		if statuses[i] != nil {
 			v := protocol.StepOf(statuses[i]).Version()
 			s.ClusterVersion = max(s.ClusterVersion, v)
-			s.Upgrading = s.Upgrading || v < protocol.NewestOf(statuses[i])
+			s.Upgrading = s.Upgrading || v < clusterversion.Version(statuses[i].GetNewestVersion())
 		}
 		if b := statuses[i].GetBalancing(); b != nil {
 			s.Balancing = Balancing{b.GetPaused(), int(b.GetRunning()), int(b.GetPlanned()), b.GetWaitsFor()}

@@ -246,9 +246,8 @@ func TestCopiesArePaced(t *testing.T) {
 }
 
 // withSpareNode returns a cluster in which one move of each keyspace to the new node n4 is planned.
-func withSpareNode(t *testing.T, cfg localcluster.MemoryConfig) *localcluster.Memory {
-	cfg.Nodes, cfg.Timing = 3, calm
-	c := memoryOf(t, cfg)
+func withSpareNode(t *testing.T) *localcluster.Memory {
+	c := memoryOf(t, localcluster.MemoryConfig{Nodes: 3, Timing: calm})
 	create(t, c, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 2})
 	create(t, c, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Groups: 2})
 	add(t, c, "n4")
@@ -265,15 +264,11 @@ func staysEmpty(t *testing.T, c *localcluster.Memory, why string) {
 	}
 }
 
-func TestBalancingWaitsForTheUpgradeTheOperatorAndAllNodes(t *testing.T) {
+func TestBalancingWaitsForTheOperatorAndAllNodes(t *testing.T) {
 	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
-		c := withSpareNode(t, localcluster.MemoryConfig{OldFormat: true})
-		staysEmpty(t, c, "the upgrade is not finished")
+		c := withSpareNode(t)
 		pause(t, c, true)
-		if _, err := clusterstate.Call(t.Context(), c, "n1", time.Minute, kvpb.AdminClient.FinishUpgrade, &kvpb.FinishUpgradeRequest{}); err != nil {
-			t.Fatal(err)
-		}
 		staysEmpty(t, c, "")
 		if err := c.Kill(t.Context(), "n3"); err != nil {
 			t.Fatal(err)
@@ -315,7 +310,7 @@ func membersOf(t *testing.T, c localcluster.Cluster) map[string]string {
 func TestMoveToASilentNodeIsCalledOff(t *testing.T) {
 	linktest.Long(t)
 	linktest.Bubble(t, func(t *testing.T) {
-		c := withSpareNode(t, localcluster.MemoryConfig{})
+		c := withSpareNode(t)
 		before, orders, carts := membersOf(t, c), write(t, c, "orders"), write(t, c, "carts")
 		moveBegins(t, c)
 		if err := c.Kill(t.Context(), "n4"); err != nil {
@@ -337,7 +332,7 @@ func TestMoveSurvivesCrashesAndRemovals(t *testing.T) {
 	for _, event := range []string{"coordinator crashes", "source crashes", "target crashes", "source is removed", "target is removed", "target is lost"} {
 		t.Run(event, func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
-				c := withSpareNode(t, localcluster.MemoryConfig{})
+				c := withSpareNode(t)
 				orders, carts := write(t, c, "orders"), write(t, c, "carts")
 				role, fate, _ := strings.Cut(event, " ")
 				coordinator := statusOf(t, c, "n1").GetReplicas()[0].GetLeader()

@@ -267,18 +267,6 @@ func TestLeaderWithASlowDiskHandsOverOnce(t *testing.T) {
 	})
 }
 
-func TestLeaderZoneNeedsItsClusterVersion(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		z := zoned{Memory: memoryOf(t, localcluster.MemoryConfig{Nodes: 1, Zone: zoneOfNode, OldFormat: true}), t: t}
-		request := &kvpb.CreateKeyspaceRequest{Name: "ks", Mode: "cp", LeaderZone: "a"}
-		_, byNode := clusterstate.Call(t.Context(), z, "n1", time.Minute, kvpb.AdminClient.CreateKeyspace, request)
-		byClient := z.app("a").SetLeaderZone(t.Context(), "ks", "a")
-		if !errors.Is(byNode, store.Unsupported) || !errors.Is(byClient, store.Unsupported) {
-			t.Errorf("got %v and %v, want Unsupported", byNode, byClient)
-		}
-	})
-}
-
 func TestGroupShrinksToADrainedMemberInTheLeaderZone(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		z := newZoned(t, 3, nil, client.KeyspaceConfig{LeaderZone: "b"})

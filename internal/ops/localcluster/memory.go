@@ -61,7 +61,7 @@ type MemoryConfig struct {
 	// Certs gives the cluster certificates, which it needs to have users. Clients then use TLS. The
 	// certificates are in a temporary directory, which Close removes.
 	Certs bool
-	// OldFormat starts the cluster at the first cluster version, with an upgrade to finish.
+	// OldFormat starts the cluster at clusterversion.Oldest, with an upgrade to finish.
 	OldFormat bool
 	// Ports gives each node a port on 127.0.0.1, at which clients in other processes reach it. Outside returns
 	// these addresses as the seeds. It does not work in virtual time.

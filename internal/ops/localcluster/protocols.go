@@ -8,7 +8,7 @@ import (
 )
 
 // protocolVariables returns the environment variables with which the node serves the page, the HTTP API and the Redis
-// protocol. An earlier release ignores a variable that it does not know, but would refuse such a flag.
+// protocol.
 func (p Process) protocolVariables() []string {
 	return []string{"KV_WEB=" + p.Web, "KV_API=" + p.HTTP, "KV_REDIS=" + p.Redis}
 }

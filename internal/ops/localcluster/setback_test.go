@@ -346,25 +346,6 @@ func TestKeyspaceWithANewNameBeginsAtRevisionZero(t *testing.T) {
 	})
 }
 
-// A replica of an earlier release would begin at revision 0, and so differ from the others.
-func TestKeyspaceThatIsCreatedAgainBeginsAtZeroUntilTheUpgradeIsFinished(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		s := &site{Memory: memoryOf(t, localcluster.MemoryConfig{Nodes: 3, OldFormat: true}), t: t}
-		s.operator = s.client()
-		s.create()
-		for _, finished := range []bool{false, true} {
-			admin, err := s.Admin("n1")
-			s.must(nil, err)
-			s.must(admin.FinishUpgrade(s.ctx(), &kvpb.FinishUpgradeRequest{DryRun: !finished}))
-			s.delete()
-			s.create()
-			if item, err := s.jobs().Get(s.ctx(), "key"); err != nil || (item.Revision > 0) != finished {
-				t.Errorf("upgrade finished: %v; the empty keyspace is read as %+v, %v", finished, item, err)
-			}
-		}
-	})
-}
-
 func TestKeyspaceThatIsCreatedAgainIsWatchedFromItsBeginning(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		s := newSite(t)
@@ -405,12 +386,6 @@ func TestWatchOfAnAPKeyspaceRefusesAPositionInADeletedOne(t *testing.T) {
 // The saved state has a holder and a waiter, which gets the lock afterwards. Only one of them may hold it again.
 func TestRestoredLockHasOneHolder(t *testing.T) {
 	linktest.Large(t)
-	linktest.Bubble(t, func(t *testing.T) {
-		s := &site{Memory: memoryOf(t, localcluster.MemoryConfig{Nodes: 3, OldFormat: true}), t: t}
-		s.operator = s.client()
-		s.create()
-		checkOneHolder(t, s, "snapshot restore")
-	})
 	eachSetBack(t, checkOneHolder)
 }
 

@@ -15,7 +15,7 @@ func TestRestoreKeepsTheLeaderZoneOrWarns(t *testing.T) {
 		saved := start(t, localcluster.MemoryConfig{Nodes: 1, Zone: east})
 		saved.create(client.KeyspaceConfig{Name: "orders", Mode: store.CP, LeaderZone: "east"})
 		file, _ := saved.save()
-		for i, cfg := range []localcluster.MemoryConfig{{Nodes: 1, Zone: east}, {Nodes: 1}, {Nodes: 1, Zone: east, OldFormat: true}} {
+		for i, cfg := range []localcluster.MemoryConfig{{Nodes: 1, Zone: east}, {Nodes: 1}} {
 			c := start(t, cfg)
 			out, err := c.restore(file)
 			must(t, err)

@@ -129,10 +129,7 @@ func (cs *commands) warnOfChanges(done client.RestoredBackup, cfg client.Restore
 			cs.ui.Progress("warning: %s has %s instead of %d, because the cluster has no more nodes", k.Name, format.Count(int(k.Replicas), "replica"), k.Saved.Replicas)
 		}
 		if !k.Earlier && k.LeaderZone != k.Saved.LeaderZone {
-			cs.ui.Progress("warning: %s has no leader zone, because the cluster lacks the zone %q or its upgrade is not finished", k.Name, k.Saved.LeaderZone)
-		}
-		if !k.Earlier && k.Quota != k.Saved.Quota {
-			cs.ui.Progress("warning: %s has no quota, because the upgrade of the cluster is not finished", k.Name)
+			cs.ui.Progress("warning: %s has no leader zone, because the cluster lacks the zone %q", k.Name, k.Saved.LeaderZone)
 		}
 		if k.Clamped > 0 {
 			cs.ui.Progress("warning: in %s, %s beyond 64 bits got the nearest value within", k.Name, format.Count(int(k.Clamped), "counter"))

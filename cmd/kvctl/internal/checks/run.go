@@ -129,7 +129,7 @@ func (r *runFlags) define(f *pflag.FlagSet) {
 	f.BoolVar(&o.Backups, "backups", false, "save backups during the faults, then restore them and check what they hold")
 	f.BoolVar(&o.Mirror, "mirror", false, "keep a mirror of each keyspace in a client, and check it as one more replica")
 	f.BoolVar(&o.Liveness, "liveness", false, "end with about 35 s of lasting faults across regions, and check availability and convergence for each call (default: with faults and a --time of 30s or more, or with -w application)")
-	f.BoolVar(&o.FinishUpgrade, "finish-upgrade", false, "start the cluster at the first cluster version, and finish its upgrade just before one of the faults")
+	f.BoolVar(&o.FinishUpgrade, "finish-upgrade", false, "start the cluster at the previous cluster version, and finish its upgrade just before one of the faults")
 	f.BoolVar(&o.Users, "users", false, "make each team of clients a user with permissions only for its own keys")
 	f.Uint32Var(&o.Groups, "groups", 0, "groups of each keyspace, up to 256 (default: depends on the workload)")
 	f.IntVar(&o.Load.ValueSize, "value-size", 0, "pad the values of puts to this many bytes; reads verify the padding")

@@ -29,11 +29,10 @@ func (cs *Commands) Delete() *cobra.Command {
 Several keys of a keyspace are deleted one after the other, until the first error.
 
 With --prefix it counts the keys that have the prefix, asks for confirmation, and deletes them. On
-cp one command deletes up to 65,536 keys of a group at one revision. On ap, and on cp at
-cluster version 1, the keys are deleted one by one. A key that is written meanwhile may stay or
-be deleted. --timeout limits each step, not the whole; without it a cp command has 30s. If the
-command is interrupted or fails, it prints how many keys were deleted. Run it again to
-delete the rest.`,
+cp one command deletes up to 65,536 keys of a group at one revision. On ap the keys are
+deleted one by one. A key that is written meanwhile may stay or be deleted. --timeout limits each
+step, not the whole; without it a cp command has 30s. If the command is interrupted or fails, it
+prints how many keys were deleted. Run it again to delete the rest.`,
 		Example: `  kvctl delete orders/42
   kvctl delete orders/42 orders/43 orders/44
   kvctl delete orders/42 --if-revision 17

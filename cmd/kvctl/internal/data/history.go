@@ -71,7 +71,7 @@ func (h *keyHistory) run(ctx context.Context, place string) error {
 		h.settle()
 		err = withHint(err, func(e *store.Error) {
 			if e.Code == store.Compacted {
-				e.Try = "the command again; nodes of earlier releases serve it only while the group has all of its changes"
+				e.Try = "the command again"
 			}
 		})
 		end := historyEnd{

@@ -136,7 +136,7 @@ func (s *scan) check() error {
 
 // printPages prints the range page by page and holds one page in memory. If the range spans several
 // groups, the client refuses the first page before it sends anything, and merged prints the range
-// instead. merged also counts a range that a node of an earlier release cannot count in time.
+// instead.
 func (s *scan) printPages(ctx context.Context, c *client.Client, k *client.Keyspace, opts []client.Option, end *scanEnd) error {
 	q, report := s.q, countProgress(s.ui)
 	if q.Count {
@@ -154,7 +154,7 @@ func (s *scan) printPages(ctx context.Context, c *client.Client, k *client.Keysp
 	for {
 		q.Limit = s.size(end.Count)
 		page, err := k.Read(ctx, q, opts...)
-		if (errors.Is(err, store.Unsupported) || errors.Is(err, store.CountUnfinished)) && q.Page == "" {
+		if errors.Is(err, store.Unsupported) && q.Page == "" {
 			return s.merged(ctx, k, opts, end)
 		}
 		if err != nil {

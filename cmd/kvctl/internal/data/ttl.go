@@ -51,12 +51,6 @@ func (o *operation) showTTL(ctx context.Context, place string) error {
 	var item client.Item
 	err := o.call(ctx, func(k *client.Keyspace, opts []client.Option) (_ *reply, _ []byte, err error) {
 		item, err = k.Get(ctx, o.key, opts...)
-		if item.Lease != 0 && item.Remaining == nil {
-			err = &store.Error{
-				Code: store.Unsupported, Node: item.Proof.Node, Msg: "the node runs a release before 0.3.0, which does not report the TTL of a cp key",
-				Try: fmt.Sprintf("kvctl lease list %s: the key has lease %d", o.keyspace, item.Lease),
-			}
-		}
 		r := readReply(item, err)
 		r.Content = replies.Content{RemainingMS: r.RemainingMS}
 		return r, nil, err

@@ -39,8 +39,7 @@ type Diagnosis struct {
 	// Unchecked describes the checks that could not be made at nodes that answered.
 	Unchecked []string `json:"unchecked,omitempty"`
 
-	groupsUnknown bool     // no node has told the keyspaces
-	undated       []string // nodes with totals of events that may or may not be recent
+	groupsUnknown bool // no node has told the keyspaces
 }
 
 // Finding is one thing that is wrong.
@@ -180,8 +179,7 @@ func (d *Diagnosis) unchecked(e Examination) {
 	})
 	note(metrics, noAdmin, "no --admin address")
 	note(metrics, without(d.Unseen, noAdmin), "the --admin address could not be read from here")
-	note("the recent rejections, panics, write stalls and elections", d.undated, "the release has only totals since the start, which count some")
-	note("the links", e.Unprobed, "the probes did not finish, or the release has none")
+	note("the links", e.Unprobed, "the probes did not finish")
 }
 
 // sayFunc adds a finding of a node.
@@ -213,11 +211,11 @@ func (d *Diagnosis) node(e Examination, i int) {
 	} else if n.Drained {
 		say(Warning, n.ID+" is drained: it leads no group until it is restarted", e.restartAdvice(n.ID))
 	}
-	d.diskSpace(n, e.Metrics[i])
+	d.diskSpace(n)
 	d.diskSpeed(n, e.Metrics[i])
 	dataInMemory(n, say)
 	d.shortages(n.Status.GetBalancing())
-	d.stalls(e, n, e.Metrics[i])
+	d.stalls(e, n)
 	switch {
 	case n.Status == nil || e.InProcess:
 	case e.Metrics[i] == nil:
@@ -292,15 +290,6 @@ func (d *Diagnosis) staleness(e Examination, node string, m Metrics) {
 
 // versions adds a finding if the nodes are of several releases, or if their upgrade is not finished.
 func (d *Diagnosis) versions(e Examination) {
-	users := slices.ContainsFunc(e.Nodes, func(n clusterstate.Node) bool { return n.Status.GetUsers() })
-	for _, n := range e.Nodes {
-		if users && n.Status.GetVersion() != "" && !n.Status.GetRights() {
-			d.add(Finding{
-				Severity: Fault, Node: n.ID, What: n.ID + " runs a release before 0.2.0, which does not enforce permissions",
-				remedy: advice.Text("kvnode of the release that the other nodes have"),
-			})
-		}
-	}
 	var all []string
 	for _, n := range e.Nodes {
 		// A node that is down, or waits for disk space, does not tell its release.

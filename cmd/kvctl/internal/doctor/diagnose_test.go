@@ -69,8 +69,7 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 			e.Nodes[0].State, e.Nodes[0].Reasons = "starting", []problem.Problem{{Text: "a"}, {Text: "b", Try: "c"}}
 		}, doctor.Fault, "does not serve: a; b", "c"},
 		"one that waits for space, and so names no release": {func(e *doctor.Examination) {
-			e.Nodes[0].State, e.Nodes[0].Status, e.Nodes[1].Status.Users = "starting", new(kvpb.StatusResponse), true
-			e.Nodes[1].Status.Rights, e.Nodes[2].Status.Rights = true, true
+			e.Nodes[0].State, e.Nodes[0].Status = "starting", new(kvpb.StatusResponse)
 		}, doctor.Fault, "n1 responds but does not serve", "wait"},
 		"one that is being removed": {func(e *doctor.Examination) {
 			e.Nodes[1].Removal, e.Nodes[1].Drained = "leaving", true
@@ -115,8 +114,8 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 			e.Nodes[1].Status.SlowDisk, e.Nodes[1].Status.SyncNs = true, 200e6
 			shows(1, "kv_node_recent_fsync_seconds 0.001\n")(e)
 		}, "", "", ""},
-		"a slow disk of release 0.8.0": {func(e *doctor.Examination) { e.Nodes[1].Status.SyncNs = 200e6 }, doctor.Warning, "the disk of n2 takes 200ms", "faster disk"},
-		"a disk that forgets":          {shows(1, "kv_node_scrub_unreadable_rows_total 1\n"), doctor.Fault, "1 unreadable row", "replace"},
+		"a slow disk without metrics": {func(e *doctor.Examination) { e.Nodes[1].Status.SyncNs = 200e6 }, doctor.Warning, "the disk of n2 takes 200ms", "faster disk"},
+		"a disk that forgets":         {shows(1, "kv_node_scrub_unreadable_rows_total 1\n"), doctor.Fault, "1 unreadable row", "replace"},
 		"a node that has exited": {func(e *doctor.Examination) {
 			e.Nodes[2].State, e.Nodes[2].Status, e.Exits = "down", nil, map[string]string{"n3": "storage failed"}
 		}, doctor.Fault, "n3 is down: it exited with an error: storage failed", "kvctl node start n3"},

@@ -16,7 +16,7 @@ const slowSync = 50 * time.Millisecond
 func (d *Diagnosis) diskSpeed(n clusterstate.Node, m Metrics) {
 	const metric = "kv_node_recent_fsync_seconds"
 	took := seconds(m.Sum(metric))
-	if m[metric] == nil { // release 0.8.0 has this figure too, but a single sync can decide it
+	if m[metric] == nil { // a single sync can decide the figure in the status
 		took = time.Duration(n.Status.GetSyncNs())
 	}
 	limit, consequence := slowSync, "every write waits for one"

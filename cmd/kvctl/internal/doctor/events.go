@@ -21,49 +21,23 @@ type eventCounts struct {
 	leaderLosses          int // of one replica
 }
 
-// recentEvents returns the events within window.Length. ok is false for releases up to 0.8.0, which have only totals.
-func (m Metrics) recentEvents() (_ eventCounts, ok bool) {
-	c := m.countEvents("kv_node_recent_panics", "kv_node_recent_write_stalls", "kv_node_recent_shed")
-	c.leaderLosses = int(m.Sum("kv_node_recent_leader_losses"))
-	return c, m["kv_node_recent_panics"] != nil
-}
-
-// allEvents returns the events since the node started. The losses of leaders are the mean of its replicas.
-func (m Metrics) allEvents() eventCounts {
-	c := m.countEvents("kv_node_panics_total", "kv_node_write_stalls_total", "kv_node_shed_total")
-	c.leaderLosses = int(m.Sum("kv_node_raft_leader_losses_total")) / max(1, len(m["kv_node_raft_leader"].GetMetric()))
-	return c
-}
-
-func (m Metrics) countEvents(panics, writeStalls, shed string) eventCounts {
+// recentEvents returns the events within window.Length.
+func (m Metrics) recentEvents() eventCounts {
+	const shed = "kv_node_recent_shed"
 	aboveRate := m.Where(shed, func(x *dto.Metric) bool { return Label(x, "limit") == "rate" })
 	return eventCounts{
-		panics: int(m.Sum(panics)), writeStalls: int(m.Sum(writeStalls)),
+		panics: int(m.Sum("kv_node_recent_panics")), writeStalls: int(m.Sum("kv_node_recent_write_stalls")),
 		overloaded: int(m.Sum(shed) - aboveRate), aboveRate: int(aboveRate),
+		leaderLosses: int(m.Sum("kv_node_recent_leader_losses")),
 	}
 }
 
-// events adds the findings of the recent events at a node. Totals count only if the node has started recently.
+// events adds the findings of the recent events at a node.
 func (d *Diagnosis) events(e Examination, node string, m Metrics) {
-	counts, recent := m.recentEvents()
-	if !recent {
-		counts, recent = m.allEvents(), m.startedWithin(window.Length)
-	}
-	findings := e.eventFindings(node, counts)
-	if !recent && len(findings) > 0 {
-		d.undated = append(d.undated, node)
-		return
-	}
-	for _, f := range findings {
-		d.add(f)
-	}
-}
-
-// eventFindings returns the findings of a node with these events within window.Length.
-func (e Examination) eventFindings(node string, c eventCounts) (findings []Finding) {
+	c := m.recentEvents()
 	lately := fmt.Sprintf("in the last %.0f minutes", window.Length.Minutes())
 	say := func(severity, what, try string) {
-		findings = append(findings, Finding{Severity: severity, Node: node, What: what, remedy: advice.Text(try)})
+		d.add(Finding{Severity: severity, Node: node, What: what, remedy: advice.Text(try)})
 	}
 	if c.panics > 0 {
 		say(Fault, fmt.Sprintf("%s failed with a panic in %s %s, which is a bug", format.Count(c.panics, "request"), node, lately),
@@ -82,12 +56,11 @@ func (e Examination) eventFindings(node string, c eventCounts) (findings []Findi
 			"a faster disk, or fewer writes")
 	}
 	if c.leaderLosses > toleratedLosses {
-		findings = append(findings, Finding{
+		d.add(Finding{
 			Severity: Warning, Node: node, general: ": the leader of a group was lost many times " + lately,
 			What:   fmt.Sprintf("%s lost the leader of a group %s %s", node, format.Times(c.leaderLosses), lately),
 			needs:  []need{needContact(node, e.nodesWhere(func(clusterstate.Node) bool { return true }), 0)},
 			remedy: advice.Text("check the disks, CPUs and links for anything that delays heartbeats"),
 		})
 	}
-	return findings
 }

@@ -22,22 +22,18 @@ func TestOnlyRecentEventsAreFindings(t *testing.T) {
 		{"kv_node_recent_write_stalls", "kv_node_write_stalls_total", " 1", doctor.Warning, "stopped writes once"},
 		{"kv_node_recent_leader_losses", "kv_node_raft_leader_losses_total", " 4", doctor.Warning, "n2 lost the leader of a group 4 times"},
 	} {
-		const dated = "kv_node_recent_panics{other=\"\"} 0\n" // a node of 0.8.0 lacks it
 		recent, total := c.recent+c.count+"\n", c.total+c.count+"\n"
 		for name, node := range map[string]struct {
-			metrics          string
-			found, unchecked int
+			metrics string
+			found   int
 		}{
-			"recent":                  {metrics: dated + recent + total + startedHoursAgo(), found: 1},
-			"old":                     {metrics: dated + total + startedHoursAgo()},
-			"0.8.0, started just now": {metrics: total, found: 1},
-			"0.8.0, started long ago": {metrics: total + startedHoursAgo(), unchecked: 1},
-			"0.8.0, without events":   {metrics: startedHoursAgo()},
+			"recent": {metrics: recent + total, found: 1},
+			"old":    {metrics: total},
 		} {
 			e := doctortest.Healthy(t)
 			e.Metrics[1] = doctortest.Metrics(t, node.metrics)
 			d := doctor.Diagnose(e)
-			if len(d.Findings) != node.found || len(d.Unchecked) != node.unchecked {
+			if len(d.Findings) != node.found || len(d.Unchecked) != 0 {
 				t.Errorf("%s, %s: findings %+v, unchecked %q", c.total, name, d.Findings, d.Unchecked)
 			} else if node.found > 0 && (d.Findings[0].Severity != c.severity || !strings.Contains(d.Findings[0].What, c.says)) {
 				t.Errorf("%s, %s: %+v, want %s %q", c.total, name, d.Findings[0], c.severity, c.says)
@@ -47,14 +43,9 @@ func TestOnlyRecentEventsAreFindings(t *testing.T) {
 }
 
 func TestFewLossesOfLeadersInEachGroupAreNoFinding(t *testing.T) {
-	for _, metrics := range []string{
-		"kv_node_recent_panics 0\nkv_node_recent_leader_losses 3\n",
-		"kv_node_raft_leader_losses_total 6\nkv_node_raft_leader{group=\"1/0\"} 0\nkv_node_raft_leader{group=\"2/0\"} 0\n",
-	} {
-		e := doctortest.Healthy(t)
-		e.Metrics[1] = doctortest.Metrics(t, metrics)
-		if found := doctor.Diagnose(e).Findings; len(found) > 0 {
-			t.Errorf("%s: %+v", metrics, found)
-		}
+	e := doctortest.Healthy(t)
+	e.Metrics[1] = doctortest.Metrics(t, "kv_node_recent_leader_losses 3\n")
+	if found := doctor.Diagnose(e).Findings; len(found) > 0 {
+		t.Errorf("%+v", found)
 	}
 }

@@ -17,7 +17,7 @@ import (
 // linksLimit is how long a node may take to probe its links.
 const linksLimit = 15 * time.Second
 
-// CheckLinks lets the nodes that have answered probe their links to all others. Nodes of earlier releases cannot.
+// CheckLinks lets the nodes that have answered probe their links to all others.
 func (e *Examination) CheckLinks(ctx context.Context, c clusterstate.Cluster) {
 	e.Links = make([][]*kvpb.BrokenLink, len(e.Nodes))
 	errs := make([]error, len(e.Nodes))

@@ -62,7 +62,7 @@ func TestLinksOfOneNodeAreFewFindings(t *testing.T) {
 	}
 }
 
-// n2 runs release 0.8.0, which reports a stall for a peer that it cannot reach.
+// n2 reports a stall for a peer that it cannot reach.
 func TestOneCutLinkIsNeitherStuckReplicationNorALostQuorum(t *testing.T) {
 	const notReady = "n2 is not ready: it has no contact with the leader of orders (n1)"
 	for cause, want := range map[link.Cause][]string{

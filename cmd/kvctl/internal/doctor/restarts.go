@@ -12,7 +12,7 @@ var restartLimits = []struct {
 	warn, limit int
 	try         string
 }{
-	{"kv_node_ap_token_actors", 40, 300, "start a majority of the nodes, and finish any upgrade; stop nodes that keep crashing"},
+	{"kv_node_ap_token_actors", 40, 300, "start a majority of the nodes; stop nodes that keep crashing"},
 	{"kv_node_ap_open_actors", 500, 4000, "start or remove the member that is away; stop nodes that keep crashing"},
 }
 

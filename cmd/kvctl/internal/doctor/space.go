@@ -12,16 +12,13 @@ import (
 // noDisk is the free share of a disk below which there is a fault.
 const noDisk = 0.03
 
-// diskSpace adds the findings about the free space of a node. m may be nil.
-func (d *Diagnosis) diskSpace(n clusterstate.Node, m Metrics) {
+// diskSpace adds the findings about the free space of a node.
+func (d *Diagnosis) diskSpace(n clusterstate.Node) {
 	say := func(severity, what string, try advice.Advice) {
 		d.add(Finding{Severity: severity, Node: n.ID, What: what, stage: ofHardware, remedy: try})
 	}
 	disk := n.Status.GetDisk()
 	size, free := float64(disk.GetSize()), float64(disk.GetFree())
-	if disk == nil && n.Status != nil { // releases up to 0.3.0 show their disks only in the metrics
-		size, free = m.Sum("kv_node_disk_size_bytes"), m.Sum("kv_node_disk_free_bytes")
-	}
 	if size == 0 {
 		return
 	}
@@ -38,7 +35,7 @@ func (d *Diagnosis) diskSpace(n clusterstate.Node, m Metrics) {
 	}
 	if stopped := len(disk.GetStoppedCopies()); stopped > 0 {
 		say(Warning, fmt.Sprintf("%s has stopped copying %s for lack of disk space", n.ID, format.Count(stopped, "group")),
-			advice.Format("%v, or wait until the moves are called off; that needs a finished upgrade", advice.Room(n.ID)))
+			advice.Format("%v, or wait until the moves are called off", advice.Room(n.ID)))
 	}
 }
 

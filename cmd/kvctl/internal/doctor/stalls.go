@@ -13,8 +13,8 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// stalls adds the findings of a node's disk, commits and replication that make no progress. m may be nil.
-func (d *Diagnosis) stalls(e Examination, n clusterstate.Node, m Metrics) {
+// stalls adds the findings of a node's disk, commits and replication that make no progress.
+func (d *Diagnosis) stalls(e Examination, n clusterstate.Node) {
 	if stalled := diskStall(n); stalled > stuckDisk {
 		d.add(Finding{
 			Severity: Fault, Node: n.ID, What: fmt.Sprintf("the disk of %s has finished no write for %s", n.ID, format.Duration(stalled)),
@@ -22,7 +22,10 @@ func (d *Diagnosis) stalls(e Examination, n clusterstate.Node, m Metrics) {
 			remedy: advice.Text("check the disk and the kernel log of " + n.ID),
 		})
 	}
-	for _, r := range stalledReplicas(n, m) {
+	for _, r := range n.Status.GetReplicas() {
+		if r.GetStalls() == nil {
+			continue
+		}
 		group := e.GroupName(r.Keyspace, r.Group)
 		peers := slices.Sorted(maps.Keys(r.Stalls.PeerNs))
 		if commitsNothing(r) {
@@ -76,22 +79,6 @@ func (d *Diagnosis) disconnections(e Examination, node string, m Metrics) {
 			cause: &cause{name: "the missing streams", breaks: []part{linkOf(node, peer)}}, remedy: stallAdvice(peer, node),
 		})
 	}
-}
-
-// stalledReplicas returns the replicas of a node that report stalls. Release 0.6.0 has them only in its metrics,
-// and only for ap.
-func stalledReplicas(n clusterstate.Node, m Metrics) []*kvpb.ReplicaStatus {
-	replicas := slices.DeleteFunc(slices.Clone(n.Status.GetReplicas()), func(r *kvpb.ReplicaStatus) bool { return r.GetStalls() == nil })
-	if len(replicas) > 0 {
-		return replicas
-	}
-	for _, x := range m["kv_node_ap_stalled_seconds"].GetMetric() {
-		replicas = append(replicas, &kvpb.ReplicaStatus{
-			Keyspace: Label(x, "keyspace"), Group: Label(x, "group"), Mode: store.AP.String(),
-			Stalls: &kvpb.Stalls{PeerNs: map[string]int64{Label(x, "peer"): int64(seconds(value(x)))}},
-		})
-	}
-	return replicas
 }
 
 // stallAdvice returns what to check if the writes of a node do not reach some others, and no finding explains it.

@@ -50,8 +50,8 @@ func appendValue(b []byte, kind Kind, v Value) []byte {
 	default:
 		b = append(base64.StdEncoding.AppendEncode(append(b, `"value_base64":"`...), v.Data), '"')
 	}
-	if v.TTL > 0 { // rounded up, and not below what earlier releases accept
-		ttl := min(max(v.TTL+time.Millisecond-1, store.MinTTL), store.MaxKeyTTL)
+	if v.TTL > 0 { // rounded up
+		ttl := min(v.TTL+time.Millisecond-1, store.MaxKeyTTL)
 		b = strconv.AppendInt(append(b, `,"ttl_ms":`...), ttl.Milliseconds(), 10)
 	}
 	return b

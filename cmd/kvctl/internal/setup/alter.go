@@ -10,7 +10,6 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -129,13 +128,6 @@ func (a alterFlags) settings(name string) *kvpb.AlterKeyspaceRequest {
 }
 
 func (cs *Commands) alterInPlace(ctx context.Context, c localcluster.Cluster, r *kvpb.AlterKeyspaceRequest) error {
-	err := checkFeatures(ctx, c, features{
-		clusterversion.LeaderZone: r.LeaderZone != nil, clusterversion.Quotas: r.QuotaBytes != nil,
-		clusterversion.Migrations: r.W != nil || r.ReadOnly != nil,
-	})
-	if err != nil {
-		return err
-	}
 	resp, err := target.CallAny(ctx, c, kvpb.AdminClient.AlterKeyspace, r)
 	if err != nil {
 		return err

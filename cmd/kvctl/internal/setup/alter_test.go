@@ -93,21 +93,6 @@ func TestAlterExplainsAndChanges(t *testing.T) {
 	})
 }
 
-func TestAlterNeedsAFinishedUpgrade(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		cfg := target.MemoryConfig(1, 1)
-		cfg.OldFormat = true
-		c, err := localcluster.NewMemory(t.Context(), cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
-		for _, flags := range []string{"--groups 2", "--mode ap", "--w all", "--read-only=false"} {
-			expect(t.Context(), t, c, "alter none "+flags, store.Unsupported, "cluster upgrade")
-		}
-	})
-}
-
 // A load balancer would drop all nodes at once while the new groups elect their leaders.
 func TestCopyDoesNotAffectReadiness(t *testing.T) {
 	withKeyspace(t, func(t *testing.T, c *localcluster.Memory) {

@@ -10,10 +10,8 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
-	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -47,27 +45,9 @@ func (p *balancePlan) add(state string, moves []*kvpb.ReplicaMove) {
 	}
 }
 
-// callNew is target.CallAny for a method that earlier releases lack. If the last node that it asks runs such a
-// release, it returns outdated, whose code must be Unavailable.
-func callNew[Q, R any](ctx context.Context, c localcluster.Cluster, method target.AdminMethod[Q, R], request Q, outdated error) (response R, err error) {
-	err = target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) (err error) {
-		response, err = method(admin, ctx, request)
-		if err = protocol.FromStatus(err); errors.Is(err, store.Unsupported) {
-			return outdated
-		}
-		return err
-	})
-	return response, err
-}
-
-var errNoBalancing = &store.Error{
-	Code: store.Unavailable, Op: "balance", Msg: "a node runs a release before 0.3.0, which does not balance",
-	Try: "restart all nodes with this release; then " + advice.Upgrade().String(),
-}
-
 // askPlan returns the plan as the catalog's majority has it now.
 func askPlan(ctx context.Context, c localcluster.Cluster) (balancePlan, error) {
-	resp, err := callNew(ctx, c, kvpb.AdminClient.BalancePlan, &kvpb.BalancePlanRequest{}, errNoBalancing)
+	resp, err := target.CallAny(ctx, c, kvpb.AdminClient.BalancePlan, &kvpb.BalancePlanRequest{})
 	p := balancePlan{Moves: []replicaMove{}}
 	if err != nil {
 		return p, err
@@ -170,7 +150,7 @@ func (cs *Commands) balancePauseCommand(use, short string, paused bool) *cobra.C
 		Example: fmt.Sprintf("  kvctl cluster balance %s\n  kvctl cluster balance %[1]s --name test", use),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cs.target.Within(cmd, target.AdminTimeout, func(ctx context.Context, c localcluster.Cluster) error {
-				_, err := callNew(ctx, c, kvpb.AdminClient.PauseBalancing, &kvpb.PauseBalancingRequest{Paused: paused}, errNoBalancing)
+				_, err := target.CallAny(ctx, c, kvpb.AdminClient.PauseBalancing, &kvpb.PauseBalancingRequest{Paused: paused})
 				if err != nil {
 					return err
 				}

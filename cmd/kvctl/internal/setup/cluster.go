@@ -311,7 +311,7 @@ func (cs *Commands) ClusterRemove() *cobra.Command {
 			if len(args) == 0 && !cancel {
 				return cli.Invalid("a node must be given", "kvctl cluster remove NODE")
 			}
-			if dead && cli.IsTerminal(cs.ui.In) && cli.IsTerminal(cs.ui.Err) { // scripts for earlier releases do not pass --yes
+			if dead && cli.IsTerminal(cs.ui.In) && cli.IsTerminal(cs.ui.Err) { // scripts need no --yes
 				question := fmt.Sprintf("remove %s from %s permanently, and lose the ap writes that only it holds?", args[0], cs.target.Describe(target.NameFlag(cmd)))
 				if err := consent.Ask(cmd.Context(), question); err != nil {
 					return err
@@ -340,10 +340,7 @@ func (cs *Commands) ClusterRemove() *cobra.Command {
 
 // cancelRemoval cancels the removal of a node, or all removals if node is empty.
 func (cs *Commands) cancelRemoval(ctx context.Context, c localcluster.Cluster, node string) error {
-	_, err := callNew(ctx, c, kvpb.AdminClient.CancelRemoval, &kvpb.CancelRemovalRequest{Node: node}, &store.Error{
-		Code: store.Unavailable, Op: "remove", Try: "restart a node with this release",
-		Msg: "a node runs a release before 0.4.0, which cannot cancel a removal",
-	})
+	_, err := target.CallAny(ctx, c, kvpb.AdminClient.CancelRemoval, &kvpb.CancelRemovalRequest{Node: node})
 	if err != nil {
 		return err
 	}

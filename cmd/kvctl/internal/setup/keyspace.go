@@ -3,7 +3,6 @@ package setup
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/backup"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
@@ -132,9 +130,6 @@ func (cs *Commands) createCommand() *cobra.Command {
 			}
 			defer ctx.End()
 			return cs.target.With(func(c localcluster.Cluster) error {
-				if err := checkFeatures(ctx, c, features{clusterversion.LeaderZone: r.LeaderZone != "", clusterversion.Quotas: quota != 0}); err != nil {
-					return err
-				}
 				k, err := target.CreateKeyspace(ctx, c, &r)
 				if err != nil {
 					return err
@@ -183,27 +178,6 @@ func checkCreate(cmd *cobra.Command, r *kvpb.CreateKeyspaceRequest, replicas, gr
 		return &store.Error{Code: store.Invalid, Keyspace: r.Name, Msg: fmt.Sprintf("--replicas is %d and --groups is %d; both must be at least 1", replicas, groups), Try: "--replicas 3 --groups 1"}
 	}
 	r.Replicas, r.Groups = uint32(replicas), uint32(groups)
-	return nil
-}
-
-// features says which features a request uses.
-type features map[clusterversion.Feature]bool
-
-// checkFeatures returns Unsupported if the cluster may have nodes that would ignore a part of a request.
-func checkFeatures(ctx context.Context, c localcluster.Cluster, uses features) error {
-	used := slices.DeleteFunc(slices.Sorted(maps.Keys(uses)), func(f clusterversion.Feature) bool { return !uses[f] })
-	if len(used) == 0 {
-		return nil
-	}
-	t, err := target.Topology(ctx, c)
-	if err != nil {
-		return err
-	}
-	for _, f := range used {
-		if !t.Version.Allows(f) {
-			return f.Refusal()
-		}
-	}
 	return nil
 }
 

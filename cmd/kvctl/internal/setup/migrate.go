@@ -13,7 +13,6 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/backup"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -94,9 +93,6 @@ func (cs *Commands) migrate(ctx context.Context, cmd *cobra.Command, c localclus
 
 // dryRun chooses the coordinator and gets its plan. There may be a plan despite an error, such as a lack of disk space.
 func (m *migration) dryRun(ctx context.Context) (err error) {
-	if err := checkFeatures(ctx, m.cluster, features{clusterversion.Migrations: true}); err != nil {
-		return err
-	}
 	if m.source, m.coordinator, err = m.lookup(ctx); err != nil {
 		return err
 	}

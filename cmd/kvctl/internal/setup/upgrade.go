@@ -130,7 +130,7 @@ func callUpgrade(ctx context.Context, c localcluster.Cluster, dryRun bool) (upgr
 		resp, err = admin.FinishUpgrade(ctx, &kvpb.FinishUpgradeRequest{DryRun: dryRun})
 		err = protocol.FromStatus(err)
 		knowsLess := err == nil && clusterversion.Version(resp.GetNewestVersion()) < clusterversion.Newest
-		if !knowsLess && !errors.Is(err, store.Unsupported) {
+		if !knowsLess {
 			failure = err
 		} else if failure == nil {
 			return &store.Error{

@@ -38,7 +38,7 @@ func TestUpgradeNamesANodeThatIsDownAndFinishesWithIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		u, err := checkUpgrade(ctx, c, time.Minute)
-		if err != nil || u.Format != "old" || u.ClusterVersion != 1 || !target.ReportedState(ctx, c).Upgrading {
+		if err != nil || u.Format != "old" || u.ClusterVersion != uint32(clusterversion.Oldest) || !target.ReportedState(ctx, c).Upgrading {
 			t.Fatalf("before the upgrade: %+v, %v", u, err)
 		}
 		u, err = New(&cli.Console{Out: io.Discard, Err: io.Discard, Getenv: func(string) string { return "" }}, nil).finishUpgrade(ctx, c, u, time.Minute)
@@ -52,7 +52,7 @@ func TestUpgradeNamesANodeThatIsDownAndFinishesWithIt(t *testing.T) {
 }
 
 func TestUpgradeIsNotFinishedWhileANodeRunsAnotherRelease(t *testing.T) {
-	for version, want := range map[string]string{node.Version(): "the upgrade is finished", "v0.7.0": "not all run this release (" + node.Version() + "): n2\n"} {
+	for version, want := range map[string]string{node.Version(): "the upgrade is finished", "another build": "not all run this release (" + node.Version() + "): n2\n"} {
 		var out strings.Builder
 		u := upgrade{Finished: true, Nodes: []nodeFormat{{ID: "n1", Version: node.Version()}, {ID: "n2", Version: version}}}
 		New(&cli.Console{Out: &out, Getenv: func(string) string { return "" }}, nil).upgradeTable(u)

@@ -76,6 +76,9 @@ func overHTTP(ctx context.Context, c localcluster.Cluster, name string) *kvpb.St
 // processes show it.
 func Survey(ctx context.Context, c localcluster.Cluster) (clusterstate.State, error) {
 	s := ReportedState(ctx, c)
+	if err := s.CheckVersion(); err != nil {
+		return s, err
+	}
 	s.AddPlacement(ctx, c, StatusTimeout)
 	switch c := c.(type) {
 	case *localcluster.Procs:
@@ -189,7 +192,10 @@ func newestTopology(ctx context.Context, c localcluster.Cluster) *kvpb.TopologyR
 // OnAnyNode calls ask with one node after another until one succeeds, or fails with an error other
 // than Unavailable and NotLeader. It returns the last result.
 func OnAnyNode(ctx context.Context, c localcluster.Cluster, ask func(kvpb.AdminClient) error) error {
-	nodes := majorityFirst(ReportedState(ctx, c))
+	state := ReportedState(ctx, c)
+	if err := state.CheckVersion(); err != nil {
+		return err
+	}
 	// A request can fail because of the deadline just before the context ends.
 	if end, ok := ctx.Deadline(); ok && !time.Now().Before(end) {
 		<-ctx.Done()
@@ -198,7 +204,7 @@ func OnAnyNode(ctx context.Context, c localcluster.Cluster, ask func(kvpb.AdminC
 		return contract.Expired(ctx, "the cluster")
 	}
 	last := NoneAnswers(c)
-	for _, node := range nodes {
+	for _, node := range majorityFirst(state) {
 		admin, err := c.Admin(node)
 		if err != nil {
 			return err

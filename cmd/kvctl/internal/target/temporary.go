@@ -26,7 +26,7 @@ const StartTimeout = time.Minute
 type Temporary struct {
 	World string // local (in this process), procs or netns
 	Nodes int
-	// OldFormat starts the cluster at the first cluster version, with an upgrade to finish.
+	// OldFormat starts the cluster at clusterversion.Oldest, with an upgrade to finish.
 	OldFormat bool
 
 	Memory    localcluster.MemoryConfig // local: the rest of the configuration

@@ -101,13 +101,10 @@ func (k *Keyspace) newChunk(rows []rowfile.Row) *chunk {
 			continue
 		}
 		shard := k.info.Shard(row.Key)
-		joins := k.info.Mode == store.CP && row.Values[0].TTL == 0 // a step has no TTL at cluster version 1
 		b := open[shard]
-		if !joins || b == nil || len(b.rows) == batchRows || b.bytes+row.Size() > batchBytes {
+		if k.info.Mode != store.CP || b == nil || len(b.rows) == batchRows || b.bytes+row.Size() > batchBytes {
 			b = &batch{shard: shard, outcome: store.Failed}
 			c.batches = append(c.batches, b)
-		}
-		if joins {
 			open[shard] = b
 		}
 		b.rows, b.bytes, c.writers[i] = append(b.rows, row), b.bytes+row.Size(), b

@@ -58,8 +58,7 @@ type export struct {
 	session *client.Session
 	emit    func(rowfile.Row) error
 
-	leases     []leaseTable // cp: by shard; empty until a node of an earlier release returns a lease
-	last       string       // the last key that was handled
+	last       string // the last key that was handled
 	emitFailed bool
 }
 
@@ -74,10 +73,10 @@ func (e *export) scan(ctx context.Context) error {
 		return err
 	}
 	defer scanner.Close()
-	e.leases = make([]leaseTable, e.info.Groups)
 	for item, err := range scanner.Items(ctx) {
 		if err == nil && item.Key != e.last {
-			err = e.handleItem(ctx, item)
+			err = e.emit(e.rowOf(item))
+			e.emitFailed = err != nil
 		}
 		if err != nil {
 			return err
@@ -85,17 +84,6 @@ func (e *export) scan(ctx context.Context) error {
 		e.last = item.Key
 	}
 	return nil
-}
-
-func (e *export) handleItem(ctx context.Context, item client.Item) (err error) {
-	if item.Lease != 0 && item.Remaining == nil {
-		if item, err = e.withLeaseTTL(ctx, item); err != nil || !item.Found {
-			return err
-		}
-	}
-	err = e.emit(e.rowOf(item))
-	e.emitFailed = err != nil
-	return err
 }
 
 // rowOf returns the row of an item that was found.

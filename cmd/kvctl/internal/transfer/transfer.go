@@ -1,6 +1,5 @@
 // Package transfer moves rows between a keyspace and a file: it is the work of kvctl export and
-// kvctl import. It uses only the API of package client, so it also works with nodes of earlier
-// releases.
+// kvctl import. It uses only the API of package client.
 package transfer
 
 import (

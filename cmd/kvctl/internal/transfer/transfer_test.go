@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/rowfile"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -110,7 +109,7 @@ func TestImportOutlastsALeaderAndReportsAnUnknownOutcome(t *testing.T) {
 	})
 }
 
-func TestExportGoesOnAfterItsViewIsGoneAndRereadsExpiredLeases(t *testing.T) {
+func TestExportGoesOnAfterItsViewIsGone(t *testing.T) {
 	clienttest.Bubble(t, func(t *testing.T) {
 		c := clienttest.Start(t, clienttest.Config{Nodes: 1})
 		k := create(t, c, clienttest.Keyspace{Name: "orders", Mode: store.CP})
@@ -128,14 +127,6 @@ func TestExportGoesOnAfterItsViewIsGoneAndRereadsExpiredLeases(t *testing.T) {
 		})
 		if err != nil || string(got) != text.String() {
 			t.Errorf("%d of %d bytes, %v", len(got), text.Len(), err)
-		}
-
-		must(k.handle.Put(t.Context(), "k", []byte("old"), client.WithTTL(time.Second)))
-		scanned := must(k.handle.Get(t.Context(), "k"))
-		must(k.handle.Put(t.Context(), "k", []byte("new"), client.WithTTL(time.Hour)))
-		e := &export{Keyspace: k, session: c.Client().NewSession(), leases: make([]leaseTable, 1)}
-		if item := must(e.withLeaseTTL(t.Context(), scanned)); string(item.Value) != "new" || item.Remaining[0] < time.Minute {
-			t.Errorf("a key that was put again is exported as %+v", item)
 		}
 	})
 }

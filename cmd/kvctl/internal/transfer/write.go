@@ -53,7 +53,7 @@ func (w *write) batch(ctx context.Context, rows []rowfile.Row) error {
 func (w *write) transaction(ctx context.Context, rows []rowfile.Row) error {
 	steps := make([]store.Step, len(rows))
 	for i, row := range rows {
-		steps[i] = client.PutStep(row.Key, row.Values[0].Data)
+		steps[i] = store.Step{Op: store.Put, Key: row.Key, Value: row.Values[0].Data, TTL: row.Values[0].TTL}
 	}
 	return w.send(ctx, store.Command{Op: store.Transact, Txn: &store.Txn{Then: steps}})
 }

@@ -109,7 +109,7 @@ func TestWatchRefusesTheIDOfADeletedKeyspace(t *testing.T) {
 	put := a.want(a.do("old", "PUT", "/keyspaces/orders/keys/k"), 200)
 	stream := a.watch("n1", watch)
 	stream.event()
-	released := fmt.Sprintf("0-%d", put.Revision-1) // the form of earlier releases
+	released := fmt.Sprintf("0-%d", put.Revision-1) // as callers have stored it with earlier releases
 	if data := a.watch("n1", watch, "Last-Event-ID: "+released).next(); !strings.Contains(data, `"value":"old"`) {
 		t.Errorf("the watch after %s shows %s", released, data)
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 )
 
@@ -64,26 +63,6 @@ func TestWatchSeesEveryWriteOfAnAbsentKey(t *testing.T) {
 	r.check([][2]string{{"WATCH k", "+OK"}, {"SELECT stock", "+OK"}, {"WATCH k", "+OK"}, {"SELECT orders", "+OK"}}...)
 	if got := r.exec("SET k 1"); !strings.Contains(got, "watches keys of the keyspace stock") {
 		t.Errorf("a key with the same name in another keyspace: got %s", got)
-	}
-}
-
-func TestWatchSeesWhatItsConnectionReadsBeforeAnUpgrade(t *testing.T) {
-	t.Parallel()
-	c := start(t, 1, func(cfg *node.Config) { cfg.OldFormat = true })
-	r, other := c.connect(t, 0), c.connect(t, 0)
-	for _, read := range []string{"GET k", "MGET k", "EXISTS k", "TYPE k", "TTL k"} {
-		r.Do("WATCH k")
-		r.Do(read)
-		if got := r.exec("SETNX k 1", "DEL k"); got != "[:1 :1]" {
-			t.Errorf("%s without a write: got %s", read, got)
-		}
-		r.Do("WATCH k")
-		other.Do("SET k 1")
-		r.Do(read)
-		other.Do("DEL k")
-		if got := r.exec("SET k 2"); got != "nil" {
-			t.Errorf("%s between two writes: got %s", read, got)
-		}
 	}
 }
 

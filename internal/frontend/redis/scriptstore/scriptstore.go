@@ -2,8 +2,8 @@
 // one client may reach different nodes.
 //
 // The name of a script is the hash of its source, so nodes cannot disagree about it, and need no consensus. Each
-// node has a cache in memory, and asks the others for a script that it lacks. Nodes that do not answer, or whose
-// release lacks the service, are skipped: clients of Redis must expect that a server forgets its scripts.
+// node has a cache in memory, and asks the others for a script that it lacks. Nodes that do not answer are
+// skipped: clients of Redis must expect that a server forgets its scripts.
 package scriptstore
 
 import (

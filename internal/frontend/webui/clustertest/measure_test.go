@@ -115,10 +115,6 @@ func (p *virtualPage) measure(keyspace, links string, seconds int) measured {
 	p.post("links", "%s", links)
 	p.post("load", `{"keyspace":%q,"seconds":%d,"measure":true}`, keyspace, seconds)
 	var charts map[string]struct {
-		Rows []struct {
-			Level           string
-			Answered, Stale int
-		}
 		Links  string
 		Levels []struct {
 			Level string
@@ -134,15 +130,6 @@ func (p *virtualPage) measure(keyspace, links string, seconds int) measured {
 	for _, row := range charts[keyspace].Levels {
 		p.t.Logf("%+v", row)
 		m.reads[row.Level] = row.Reads
-	}
-	rows := charts[keyspace].Rows // as in earlier releases
-	if len(rows) != len(m.reads)+1 || rows[len(rows)-1].Level != "put" {
-		p.t.Fatalf("the rows are %+v", rows)
-	}
-	for _, row := range rows[:len(rows)-1] {
-		if want := m.reads[row.Level]["stranger"]; row.Answered != want.Answered || row.Stale != want.Missed {
-			p.t.Errorf("the row %+v differs from %+v", row, want)
-		}
 	}
 	for _, row := range charts[keyspace].Writes {
 		p.t.Logf("%+v", row)

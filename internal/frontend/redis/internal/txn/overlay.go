@@ -174,9 +174,6 @@ func (o *overlay) store(e *entry, item client.Item, err error) {
 	if !item.Found {
 		item.Revision = 0
 	}
-	if item.Lease != 0 && item.Remaining == nil {
-		item.Remaining = []time.Duration{UnknownTTL}
-	}
 	item.Value = slices.Clip(item.Value) // see Key.Value
 	e.loaded, e.stored, e.err = true, item, AsRead(err)
 	o.bytes += len(item.Value)
@@ -313,10 +310,8 @@ func (o *overlay) commit() (r client.TxnResult, snapshot *overlay, err error) {
 	case len(t.Then) == 0 && o.bytes <= maxSnapshot:
 		t.Else = reads
 	}
-	r, err = send(o.ctx, o.keyspace, o.session, t)
-	if refusedByVersion(t, err) {
-		r, err = o.commitLegacy()
-	} else if err == nil && !r.Held && t.Else != nil {
+	r, err = o.keyspace.Txn(o.ctx, t, client.In(o.session))
+	if err == nil && !r.Held && t.Else != nil {
 		snapshot = o.snapshotOf(reads, r.Steps)
 	}
 	return r, snapshot, err
@@ -353,9 +348,6 @@ func (e *entry) step() store.Step {
 func (o *overlay) snapshotOf(reads []store.Step, results []store.StepResult) *overlay {
 	s := newOverlay(o.ctx, Job{Keyspace: o.keyspace, Session: o.session}, o.deadline, o.memory)
 	for i, r := range results {
-		if o.entries[reads[i].Key].stored.Lease != 0 && r.Found && r.Remaining == 0 {
-			return nil // the leader may be of a release that does not report the time
-		}
 		s.store(s.entry(reads[i].Key), client.Item{Found: r.Found, Value: r.Value, Revision: r.Revision, Remaining: []time.Duration{r.Remaining}}, nil)
 	}
 	s.isSnapshot = true

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -41,10 +42,8 @@ func (q *Queues) runPlanned(ctx context.Context, j Job) (store.Proof, error) {
 	for _, s := range p.steps {
 		q.GiveWay(j.Keyspace.Name(), s.Key)
 	}
-	r, err := send(ctx, j.Keyspace, j.Session, t)
+	r, err := j.Keyspace.Txn(ctx, t, client.In(j.Session))
 	switch {
-	case refusedByVersion(t, err):
-		return q.enqueue(ctx, j) // an overlay can do without the steps that the cluster version lacks
 	case errors.Is(err, store.TooLarge) && slices.ContainsFunc(p.steps, isGet):
 		return q.enqueue(ctx, j) // an overlay may read more than one request returns
 	case err != nil:

@@ -2,7 +2,6 @@ package txn
 
 import (
 	"context"
-	"slices"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -52,27 +51,9 @@ func (j Job) watchesAbsentKey() bool {
 
 // checkWatched returns ErrChanged if a watched key has been written.
 func (j Job) checkWatched(ctx context.Context) error {
-	r, err := send(ctx, j.Keyspace, j.Session, store.Txn{If: j.conditions()})
+	r, err := j.Keyspace.Txn(ctx, store.Txn{If: j.conditions()}, client.In(j.Session))
 	if err == nil && !r.Held {
 		return ErrChanged
 	}
 	return AsRead(err)
 }
-
-// send sends a transaction. If the cluster version lacks clusterversion.CompareDeleted, the transaction only
-// checks that such keys are absent.
-func send(ctx context.Context, keyspace *client.Keyspace, s *client.Session, t store.Txn) (client.TxnResult, error) {
-	r, err := keyspace.Txn(ctx, t, client.In(s))
-	if !refusedByVersion(t, err) || !slices.ContainsFunc(t.If, comparesDeleted) {
-		return r, err
-	}
-	t.If = slices.Clone(t.If)
-	for i, x := range t.If {
-		if comparesDeleted(x) {
-			t.If[i] = client.Absent(x.Key)
-		}
-	}
-	return keyspace.Txn(ctx, t, client.In(s))
-}
-
-func comparesDeleted(x store.Compare) bool { return x.Target == store.TargetDeleted }
