@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/dialkv/dialkv/client"
@@ -291,8 +292,9 @@ type replica struct {
 	group store.GroupID
 }
 
+// Watch rejects feeds, so that each watch has a stream of its own. Only real replicas can share one.
 func (r replica) Watch(ctx context.Context, q store.WatchQuery) (contract.Changes, error) {
-	if r.watch == nil {
+	if method, _ := grpc.Method(ctx); r.watch == nil || method == kvpb.KV_Feed_FullMethodName {
 		return nil, store.Unsupported
 	}
 	return r.watch(ctx, q)
@@ -406,6 +408,8 @@ func (noFloor) Sign(store.GroupID, store.Entry, token.Entries, token.Token) []by
 func (noFloor) Fit(_ context.Context, _ store.GroupID, proved token.Deps, _ int) (token.Deps, error) {
 	return proved, nil
 }
+
+func (noFloor) Compact(context.Context, token.Deps) (drop, add token.Deps) { return drop, add }
 
 func (noFloor) CheckMark(token.Mark) error { return nil }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -165,6 +166,11 @@ func TestTokenOfAnotherClusterIsRefused(t *testing.T) {
 
 func TestSessionOfTooManyGroupsIsRefusedBeforeTheWrite(t *testing.T) {
 	world(t, store.AP, func(t *testing.T, w *cluster) {
+		w.change(func(t *shard.Topology) { // the client asks the catalog's members to shorten the session
+			catalog := t.Keyspaces[0]
+			catalog.ID, catalog.Name = contract.CatalogKeyspace, contract.CatalogName
+			t.Keyspaces = append(t.Keyspaces, catalog)
+		})
 		full := token.Token{Cluster: clusterID, Epoch: 1}
 		for i := range uint64(token.MaxBytes / 10) {
 			must(t, full.Read(store.GroupID{Keyspace: 100 + i}, revision(1)))

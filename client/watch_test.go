@@ -11,11 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/contract"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -33,7 +30,7 @@ type feed struct {
 	since  []store.Entry
 }
 
-// feed makes the nodes serve watches. Each has a stream of its own, because only real replicas can share one.
+// feed makes the nodes serve watches.
 func (w *cluster) feed() *feed {
 	f := &feed{last: 3, more: make(chan struct{})}
 	w.each(func(n *node) {
@@ -41,12 +38,7 @@ func (w *cluster) feed() *feed {
 			at, _ := f.state()
 			return store.Page{Revision: at, Entry: revision(at)}, nil
 		}
-		n.watch = func(ctx context.Context, q store.WatchQuery) (contract.Changes, error) {
-			if method, _ := grpc.Method(ctx); method == kvpb.KV_Feed_FullMethodName {
-				return nil, store.Unsupported
-			}
-			return f.open(n.name, q)
-		}
+		n.watch = func(ctx context.Context, q store.WatchQuery) (contract.Changes, error) { return f.open(n.name, q) }
 	})
 	return f
 }
