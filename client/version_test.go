@@ -48,7 +48,7 @@ func TestCallsFailAtOnceIfTheClusterVersionIsTooLow(t *testing.T) {
 				if !errors.Is(err, c.want) || sent != (c.want == nil) || time.Since(began) > time.Second {
 					t.Errorf("%s, at %q: got %v after %v, want %v; sent: %v", name, at, err, time.Since(began), c.want, sent)
 				}
-				if err != nil && !strings.Contains(store.AsError(err).Try, "kvctl of 0.9.0") {
+				if err != nil && !strings.Contains(store.AsError(err).Try, "run 0.9.0 on all nodes") {
 					t.Errorf("%s, at %q: %v lacks the upgrade step", name, at, err)
 				}
 			})

@@ -15,6 +15,6 @@ func CheckVersion(v clusterversion.Version) error {
 	return &store.Error{
 		Code: store.Unsupported,
 		Msg:  fmt.Sprintf("the cluster version is below %d, so its nodes could misread the requests of this release", clusterversion.Oldest),
-		Try:  "stop all nodes and start them with this release; or run 0.9.0 on all nodes, and finish the upgrade with the kvctl of 0.9.0",
+		Try:  "stop all nodes and start them with this release; or run 0.9.0 on all nodes, and finish the upgrade with its kvctl",
 	}
 }

@@ -247,7 +247,7 @@ func withoutOrigin(t *testing.T, file []byte) []byte {
 	return slices.Concat(file[:group.Offset+group.Bytes], end.Bytes())
 }
 
-// A client or a node of release 0.3.0 publishes a keyspace without its grants.
+// A restore of release 0.3.0 has stored a keyspace without its grants.
 func TestUsersFlagReturnsGrantsThatAnEarlierRestoreLeftOut(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := start(t, secure)
