@@ -32,6 +32,9 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 	shows := func(i int, more string) func(*doctor.Examination) {
 		return func(e *doctor.Examination) { e.Metrics[i] = doctortest.Metrics(t, more) }
 	}
+	freeSpace := func(free uint64) func(*doctor.Examination) {
+		return func(e *doctor.Examination) { e.Nodes[0].Status.Disk = &kvpb.DiskSpace{Size: 1000, Free: free} }
+	}
 	stalls := func(mode string, s *kvpb.Stalls) func(*doctor.Examination) {
 		return func(e *doctor.Examination) {
 			e.Nodes[1].Status.Replicas, e.Metrics[1] = []*kvpb.ReplicaStatus{{Keyspace: "k", Group: "2/0", Mode: mode, Stalls: s}}, nil
@@ -102,8 +105,8 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		"two members":                {func(e *doctor.Examination) { orders(e).Members = []string{"n1", "n2"} }, doctor.Warning, "it has 2 members and needs both", "--replicas 3"},
 		"a member that is behind":    {func(e *doctor.Examination) { carts(e).Replicas[1].Behind, carts(e).Replicas[0].Revision = 2000, 2000 }, doctor.Warning, "n2 responds but lacks 2000 writes", "wait"},
 		"writes that are lost":       {func(e *doctor.Examination) { carts(e).Replicas[1].Lost = 1 }, doctor.Warning, "1 write that n2 held in memory", "durability"},
-		"a full disk":                {shows(0, "kv_node_disk_free_bytes 20\n"), doctor.Fault, "the disk of n1 has 2.0 % left", "free disk space"},
-		"a disk that is nearly full": {shows(0, "kv_node_disk_free_bytes 80\n"), doctor.Warning, "the disk of n1 has 8.0 % left", "free disk space"},
+		"a full disk":                {freeSpace(20), doctor.Fault, "the disk of n1 has 2.0 % left", "free disk space"},
+		"a disk that is nearly full": {freeSpace(80), doctor.Warning, "the disk of n1 has 8.0 % left", "free disk space"},
 		"a slow disk":                {shows(1, "kv_node_recent_fsync_seconds 0.051\n"), doctor.Warning, "the disk of n2 takes 51", "faster disk"},
 		"a disk that is fast enough": {shows(1, "kv_node_recent_fsync_seconds 0.05\n"), "", "", ""},
 		"a disk that is far slower than the others": {func(e *doctor.Examination) {
@@ -127,7 +130,6 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		"no stream":                       {shows(1, "kv_node_ap_disconnected_seconds{peer=\"n3\"} 12\n"), doctor.Fault, "n2 has had no replication stream from n3", "from n3 to n2"},
 		"a stream that is being replaced": {shows(1, "kv_node_ap_disconnected_seconds{peer=\"n3\"} 7\n"), "", "", ""},
 		"a member that is not heard":      {shows(1, "kv_node_ap_staleness_seconds{keyspace=\"carts\",group=\"3/0\"} 12.5\n"), doctor.Warning, "carts: n2 has not heard from all members for 12.5s", "check the links"},
-		"stuck replication":               {shows(1, "kv_node_ap_stalled_seconds{group=\"3/0\",peer=\"n3\"} 12\n"), doctor.Fault, "from n3 to n2 is stuck", "the log of n2"},
 		"a stuck ap peer":                 {stalls("ap", &kvpb.Stalls{PeerNs: map[string]int64{"n3": 12e9}}), doctor.Fault, "from n3 to n2 is stuck", "keep the data of n3"},
 		"a stuck follower":                {stalls("cp", &kvpb.Stalls{PeerNs: map[string]int64{"n3": 12e9}}), doctor.Fault, "from n2 to n3 is stuck", "from n2 to n3 (delay, loss, MTU)"},
 		"no commits":                      {stalls("cp", &kvpb.Stalls{CommitNs: 11e9, PeerNs: map[string]int64{"n1": 9e9, "n3": 9e9}}), doctor.Fault, "k group 2/0: the leader n2 commits nothing", "from n2 to n1 and n3"},
@@ -136,7 +138,7 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		"many restarts":                   {shows(1, "kv_node_ap_open_actors{group=\"3/0\"} 600\n"), doctor.Warning, "restarted 600 times", "remove the member"},
 		"long tokens":                     {shows(1, "kv_node_ap_token_actors{group=\"3/0\"} 120\n"), doctor.Warning, "about 300 starts", "a majority"},
 		"some restarts":                   {shows(1, "kv_node_ap_open_actors{group=\"3/0\"} 120\n"), "", "", ""},
-		"a pause in replication":          {shows(1, "kv_node_ap_stalled_seconds{group=\"3/0\",peer=\"n3\"} 7\n"), "", "", ""},
+		"a pause in replication":          {stalls("ap", &kvpb.Stalls{PeerNs: map[string]int64{"n3": 7e9}}), "", "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := doctortest.Healthy(t)
