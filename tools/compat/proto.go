@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -12,7 +13,7 @@ import (
 var quotedName = regexp.MustCompile(`"([A-Za-z_][^" ]*)"`)
 
 // protoDifferences lists what buf finds that breaks clients of the protobuf API in source. Each difference
-// has the names that buf quotes, such as those of a field and its message.
+// has the names that buf quotes, such as StatusResponse and format.
 func protoDifferences(ctx context.Context, source string) (all []difference, _ error) {
 	cmd := buf(ctx, "breaking", "--against", source)
 	cmd.Dir, cmd.Stderr = root, os.Stderr
@@ -25,6 +26,7 @@ func protoDifferences(ctx context.Context, source string) (all []difference, _ e
 		for _, m := range quotedName.FindAllStringSubmatch(line, -1) {
 			d.names = append(d.names, m[1])
 		}
+		slices.Reverse(d.names) // buf names a field before its message
 		all = append(all, d)
 	}
 	return all, nil
