@@ -161,5 +161,5 @@ func causeOf(err error) (_ Cause, detail string) {
 	case errors.As(err, new(handshakeError)) && !tlsMismatch(err, true):
 		return Certificate, fmt.Sprintf("%.200s", err)
 	}
-	return Stranger, "it is another node or program, or only one end uses TLS"
+	return Stranger, "it is another node or program, it runs an older release, or only one end uses TLS"
 }

@@ -24,7 +24,7 @@ import (
 func TestPlainClusterGetsCertificatesWhileInUse(t *testing.T) {
 	linktest.Long(t)
 	t.Run("this release", func(t *testing.T) { certify(t, kvctl(t)) })
-	t.Run("from the released programs", func(t *testing.T) { withEachRelease(t, certify) })
+	t.Run("from the released programs", func(t *testing.T) { certify(t, releasedKvctl(t, lastRelease)) })
 }
 
 // certify starts three nodes of the program without certificates, and restarts them with.

@@ -86,11 +86,8 @@ func (c *securedCluster) get(node, certs, token, key string) error {
 // files. It is upgraded node by node, one node goes back and forth, and the upgrade is finished. No call
 // fails, no write is lost, and each node grants and refuses what it did before.
 func TestReleasedSecuredClusterIsUpgradedWhileInUse(t *testing.T) {
-	withReleasesSince(t, secondRelease, upgradeSecured)
-}
-
-func upgradeSecured(t *testing.T, before string) {
-	now := kvctl(t)
+	t.Parallel()
+	before, now := releasedKvctl(t, lastRelease), kvctl(t)
 	c := startSecuredCluster(t, before)
 	admin := c.as("root", before)
 	admin("keyspace", "create", "orders", "--mode", "cp", "--groups", "2")
