@@ -20,6 +20,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 	"github.com/dialkv/dialkv/store"
@@ -212,7 +213,7 @@ func (f *fake) Ended(name string) error {
 	case f.corrupt[name]:
 		return &store.Error{Code: store.Corrupt}
 	case f.old[name] && !f.crashesOnReturn:
-		return &store.Error{Code: store.Unavailable, Msg: "the group was recovered from another node"}
+		return &store.Error{Code: store.Unavailable, Msg: storeerr.SupersededMsg}
 	}
 	return &store.Error{Code: store.Unavailable}
 }
