@@ -144,7 +144,7 @@ var threeNodes = []string{"n1", "n2", "n3"}
 func TestNewClusterHasTheNewestVersion(t *testing.T) {
 	withUpgrading(t, false, threeNodes, func(t *testing.T, c *upgrading) {
 		c.expect(newest, threeNodes...)
-		refused(t, c.joinAs(clusterversion.Newest-1), store.Denied, "earlier release")
+		refused(t, c.joinAs(clusterversion.Newest-1), store.Denied, "older release")
 		if resp := c.finish(true); !resp.Finished || len(resp.Nodes) != 3 {
 			t.Errorf("got %v, want three finished nodes", resp)
 		}
@@ -219,7 +219,7 @@ func TestNoNodeUsesAVersionBeforeAllArePrepared(t *testing.T) {
 		if resp := c.finish(false); resp.Finished || resp.ClusterVersion != uint32(clusterversion.Oldest) {
 			t.Errorf("without n3: %v", resp)
 		}
-		refused(t, c.joinAs(clusterversion.Oldest), store.Denied, "earlier release")
+		refused(t, c.joinAs(clusterversion.Oldest), store.Denied, "older release")
 		c.crash("n2")
 		c.start("n2")
 		c.start("n4")

@@ -105,7 +105,7 @@ func (n *Node) assemble(ctx context.Context, seedKeys *kvpb.GossipKeys) (p *part
 		}
 	}()
 	p.gossipKeys = gossipkeys.New(gossipkeys.Config{
-		Node: n.cfg.Node, Certs: n.certs, Dir: n.cfg.Network.Certs, Founder: id.Founder, FirstStart: n.member.FirstStart(),
+		Node: n.cfg.Node, Certs: n.certs, Founder: id.Founder, FirstStart: n.member.FirstStart(),
 		Book: n.book, Admin: p.pool.Admin, Logger: n.cfg.Logger,
 	}, seedKeys)
 	p.members, err = membership.Open(membership.Config{

@@ -34,7 +34,6 @@ const (
 type Config struct {
 	Node    string
 	Certs   *certs.Files // nil if nothing is encrypted
-	Dir     string       // of Certs
 	Founder bool         // the node has started the cluster
 	// FirstStart is set if the node is new, so that a seed has just sent the current keys.
 	FirstStart bool
