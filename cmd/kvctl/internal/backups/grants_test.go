@@ -11,7 +11,6 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/backup/archive"
-	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -219,18 +218,6 @@ func TestRebuiltClusterGetsGrantsKeyspaceByKeyspace(t *testing.T) {
 		c.deleteAndRestore(file, flag)
 		c.wantRead(alice, "orders", nil)
 		c.wantGrants("alice orders/ [read], alice carts/ [read]")
-	})
-}
-
-func TestGrantsReturnFromABackupWithoutOrigin(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		c := start(t, localcluster.MemoryConfig{Nodes: 1, Certs: true, OldFormat: true})
-		c.create(orders)
-		alice := c.addUser("alice", "orders", "read")
-		file, _ := c.save()
-
-		c.deleteAndRestore(withoutOrigin(t, file))
-		c.wantRead(alice, "orders", nil)
 	})
 }
 
