@@ -3,6 +3,7 @@ package localcluster
 import (
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
@@ -13,11 +14,11 @@ func TestOnlyDamagedOrOutdatedNodesMayExit(t *testing.T) {
 	damaged.damaged.Store(true)
 	type intended struct{ intact, copied, damaged bool }
 	for err, want := range map[error]intended{
-		&store.Error{Code: store.Corrupt}:                                                       {damaged: true},
-		&store.Error{Code: store.Denied}:                                                        {copied: true, damaged: true},
-		&store.Error{Code: store.Denied, Msg: "the node n1 was removed from the cluster"}:       {true, true, true},
-		&store.Error{Code: store.Unavailable, Msg: "the group was recovered from another node"}: {true, true, true},
-		&store.Error{Code: store.Unavailable, Msg: "the replica is stopping"}:                   {},
+		&store.Error{Code: store.Corrupt}:                                     {damaged: true},
+		&store.Error{Code: store.Denied}:                                      {copied: true, damaged: true},
+		&store.Error{Code: store.Denied, Reason: storeerr.NodeRemoved}:        {true, true, true},
+		&store.Error{Code: store.Unavailable, Reason: storeerr.Superseded}:    {true, true, true},
+		&store.Error{Code: store.Unavailable, Msg: "the replica is stopping"}: {},
 		cp.ErrStuck: {},
 	} {
 		got := intended{exitIsIntended(err, &intact), exitIsIntended(err, &copied), exitIsIntended(err, &damaged)}
