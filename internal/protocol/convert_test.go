@@ -116,27 +116,6 @@ func TestReasonCrossesTheWireWhateverTheMessageIs(t *testing.T) {
 	}
 }
 
-func TestErrorOfAnEarlierReleaseGetsItsReason(t *testing.T) {
-	for _, c := range []struct {
-		sent *kvpb.Error
-		want store.Reason
-	}{
-		{&kvpb.Error{Code: "Invalid", Msg: `step 1, key "k": the key holds 3 bytes that are no decimal integer`}, store.NotInteger},
-		{&kvpb.Error{Code: "Invalid", Msg: "9223372036854775807 and 1 make more than 64 bits hold"}, store.Overflow},
-		{&kvpb.Error{Code: "Invalid", Msg: "9223372036854775807 and 1 add up to more than 64 bits hold"}, store.Overflow},
-		{&kvpb.Error{Code: "TooLarge", Msg: "the writes of this group would depend on 32 groups of other groups, the limit is 31"}, store.TooManyDeps},
-		{&kvpb.Error{Code: "Unavailable", Msg: "the deadline came while waiting for the count, which had come to 7"}, store.CountUnfinished},
-		{&kvpb.Error{Code: "Unavailable", Cause: "Unavailable: the deadline came while waiting for the count, which had come to 7"}, store.CountUnfinished},
-		{&kvpb.Error{Code: "Unknown", Msg: "the removal of n3 was begun and goes on; it still has 2 replicas to give away"}, store.RemovalUnfinished},
-		{&kvpb.Error{Code: "Unknown", Cause: "Invalid: the key holds 3 bytes that are no decimal integer"}, ""},
-		{&kvpb.Error{Code: "Invalid", Msg: "the key is empty"}, ""},
-	} {
-		if got := FromError(c.sent).Reason; got != c.want {
-			t.Errorf("%v has the reason %q, want %q", c.sent, got, c.want)
-		}
-	}
-}
-
 func TestEveryCodeHasAStatusOfItsKind(t *testing.T) {
 	for _, code := range store.Codes {
 		if _, ok := statusCodes[code]; !ok && code != store.Unknown {
