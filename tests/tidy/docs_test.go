@@ -76,6 +76,9 @@ var sourcePath = regexp.MustCompile("`((?:client|cmd|internal|jepsen-lite|proto|
 // TestDocsNameFilesThatExist accepts paths from the root, and from the folder of the page.
 func TestDocsNameFilesThatExist(t *testing.T) {
 	for _, page := range markdownFiles(t) {
+		if filepath.Base(page) == "CHANGELOG.md" { // it must name removed packages
+			continue
+		}
 		for _, m := range sourcePath.FindAllStringSubmatch(read(t, page), -1) {
 			_, fromRoot := os.Stat(filepath.Join(root, m[1]))
 			_, fromPage := os.Stat(filepath.Join(filepath.Dir(page), m[1]))
