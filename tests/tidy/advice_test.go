@@ -19,7 +19,7 @@ var example = regexp.MustCompile(`--help|remove (NODE|n2)"`)
 
 // advisers are the folders whose errors and findings an operator reads.
 var advisers = []string{
-	"store/", "client/", "internal/clusterversion/", "internal/engine/", "internal/link/", "internal/ops/", "internal/protocol/",
+	"store/", "client/", "internal/engine/", "internal/link/", "internal/ops/", "internal/protocol/",
 	"internal/server/", "internal/frontend/redis/", "cmd/kvctl/internal/backups/", "cmd/kvctl/internal/doctor/",
 	"cmd/kvctl/internal/setup/", "cmd/kvctl/internal/target/", "internal/admission/", "internal/backup/", "internal/budget/", "internal/scan/", "internal/shard/",
 }

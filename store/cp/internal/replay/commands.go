@@ -37,8 +37,8 @@ var operations = []struct {
 	{logpb.Command_OP_EXPIRE, 3, 0, false, func(l *leader, c *logpb.Command) { c.Lease, c.Renewals = l.recent(l.leases), l.rng.Uint64N(2) }},
 	{logpb.Command_OP_TRIM, 3, 0, false, func(l *leader, c *logpb.Command) { c.ExpectRevision = l.revision() }},
 	{logpb.Command_OP_SETTLE, 2, 0, false, func(l *leader, c *logpb.Command) { c.Deps = l.deps() }},
-	{logpb.Command_OP_SET_GATE, 2, clusterversion.Migrations.Since(), false, (*leader).setGate},
-	{logpb.Command_OP_IMPORT, 1, clusterversion.Migrations.Since(), false, (*leader).importKeys},
+	{logpb.Command_OP_SET_GATE, 2, 5, false, (*leader).setGate},
+	{logpb.Command_OP_IMPORT, 1, 5, false, (*leader).importKeys},
 }
 
 // maxWeight is the highest weight in operations.
@@ -56,7 +56,7 @@ func (l *leader) command() *logpb.Command {
 		l.number(c)
 	}
 	if o.ofClient && l.oneIn(8) {
-		c.Deps, c.ManyGroups = l.deps(), l.version.Allows(clusterversion.ManyGroupDeps) && l.oneIn(2)
+		c.Deps, c.ManyGroups = l.deps(), l.version >= 5 && l.oneIn(2)
 	}
 	return c
 }
@@ -134,8 +134,8 @@ func (l *leader) keyCommand(c *logpb.Command) {
 		c.Condition, c.ExpectRevision = logpb.Command_CONDITION_REVISION, l.revision()
 	case 2:
 		c.Condition = logpb.Command_CONDITION_ABSENT
-		c.Grant = c.Op == logpb.Command_OP_PUT && l.version.Allows(clusterversion.LockLeases) && l.oneIn(2)
-		c.Extendable = c.Grant && l.version.Allows(clusterversion.LeaseExtensions)
+		c.Grant = c.Op == logpb.Command_OP_PUT && l.version >= 3 && l.oneIn(2)
+		c.Extendable = c.Grant && l.version >= 6
 	}
 }
 
@@ -159,7 +159,7 @@ func (l *leader) comparisons() (list []*logpb.Compare) {
 			Target:   logpb.Compare_TARGET_VALUE + logpb.Compare_Target(l.rng.Int32N(int32(logpb.Compare_TARGET_LEASE))),
 			Relation: logpb.Compare_RELATION_EQUAL + logpb.Compare_Relation(l.rng.Int32N(int32(logpb.Compare_RELATION_GREATER))),
 		}
-		if l.version.Allows(clusterversion.CompareDeleted) && l.oneIn(6) {
+		if l.version >= 3 && l.oneIn(6) {
 			x.Target, x.Relation = logpb.Compare_TARGET_DELETED, logpb.Compare_RELATION_LESS
 		}
 		if x.Target == logpb.Compare_TARGET_VALUE {
@@ -180,11 +180,11 @@ func (l *leader) deletePrefix(c *logpb.Command) {
 }
 
 func (l *leader) grant(c *logpb.Command) {
-	c.TtlMs, c.Owner, c.Extendable = l.ttl(), l.owner(), l.version.Allows(clusterversion.LeaseExtensions)
+	c.TtlMs, c.Owner, c.Extendable = l.ttl(), l.owner(), l.version >= 6
 }
 
 func (l *leader) keepAlive(c *logpb.Command) {
-	c.Lease, c.Extendable = l.recent(l.leases), l.version.Allows(clusterversion.LeaseExtensions)
+	c.Lease, c.Extendable = l.recent(l.leases), l.version >= 6
 }
 
 // setGate mostly opens the gate, because a closed one rejects the other commands.

@@ -97,7 +97,7 @@ func (l *leader) entry(commands ...*logpb.Command) raftgroup.Entry {
 	l.index++
 	l.clockMS += elapsed
 	batch := &logpb.Batch{Version: backup.Format, Commands: commands, LeaderMs: l.clockMS, ElapsedMs: elapsed, Term: l.term}
-	if l.version.Allows(clusterversion.EntryBudgets) {
+	if l.version >= 7 {
 		batch.Budget = pick[uint64](l, 1, kvstate.EntryBudget)
 	}
 	return raftgroup.Entry{Index: l.index, Term: l.term, Proposed: true, Data: logcodec.Append(nil, batch)}
