@@ -116,3 +116,11 @@ func (e *Endpoint) Outsiders() []Outsider {
 	slices.SortFunc(list, func(a, b Outsider) int { return strings.Compare(a.Node, b.Node) })
 	return list
 }
+
+// RefusedAsOlder reports whether Outsiders has the node because it runs an older release.
+func (e *Endpoint) RefusedAsOlder(node string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	o := e.outsiders[node]
+	return o.Older && time.Since(o.last) < outsiderMemory
+}

@@ -79,6 +79,9 @@ func raiseOldCluster(t *testing.T, released string) {
 		fails(t, home, "is absent", released, at("n3", "get", keyspace+"/late", "--level", "eventual")...)
 	}
 	fails(t, home, "is absent", kvctl(t), at("n1", "get", "carts/apart", "--level", "eventual")...)
+	// Today's client does not reach it either, because it would ignore fields of a request.
+	fails(t, home, "n3", kvctl(t), "put", "carts/ignored", "v", "--seeds", addrs["n1"], "--at", "n3")
+	fails(t, home, "is absent", released, at("n3", "get", "carts/ignored", "--level", "eventual")...)
 	for node, want := range map[string]bool{"n1": true, "n2": true, "n3": false} {
 		if hasNewestVersion(data(node), true) != want {
 			t.Errorf("the directory of %s is raised: %t", node, !want)

@@ -252,7 +252,7 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 	if err != nil {
 		return health.Answered, err
 	}
-	if protocol.CheckVersion(max(t.Version, known.Version)) != nil {
+	if protocol.CheckVersion(t.Version) != nil {
 		t.Version, err = confirmVersion(ctx, cc)
 		if err != nil {
 			return health.Answered, err

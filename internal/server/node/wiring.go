@@ -191,7 +191,7 @@ func (n *Node) refresh() {
 func (n *Node) services() rpc.Config {
 	return rpc.Config{
 		Node: n, Admin: &n.handlers, Traffic: &n.traffic, Limits: n.cfg.Limits, Memory: n.buffers, Access: n.rights(), Expelled: n.expelled,
-		AcceptPlain: n.cfg.Network.AcceptPlain != "", Audit: n.audit,
+		AcceptPlain: n.cfg.Network.AcceptPlain != "", Audit: n.audit, RunsOlder: n.endpoint.RefusedAsOlder,
 		CheckQuota: func(k shard.Keyspace) error { return n.quotas.Check(k) },
 		Served: func(s rpc.Served) {
 			n.metrics.requests.Served(s.Keyspace, s.Op, s.Level, s.Err, string(s.Limit), s.Took)
