@@ -45,6 +45,9 @@ type Config struct {
 	// Expelled, if set, reports whether a node has left the cluster. With TLS it is then refused for Raft
 	// and Calls, and it cannot forward clients. It must not wait.
 	Expelled func(node string) bool
+	// MayBeDead reports whether a node is marked as dead, or that is not known yet. Such a node does not make this
+	// endpoint strict. It may be nil.
+	MayBeDead func(node string) bool
 	// Budget, if set, limits the connections of clients together with those of other listeners.
 	Budget *ConnBudget
 	// Hold answers nobody before Prepare, and admits no node before Introduce. A node of a cluster says at once which process it is.

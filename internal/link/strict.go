@@ -47,11 +47,15 @@ func (e *Endpoint) isStrict() bool { return wake.Closed(e.strict) }
 // connections with such members wait for SetStrict.
 func (e *Endpoint) StrictPeer() <-chan struct{} { return e.strictPeer }
 
-// noteStrict reports whether a process is a strict member of the cluster, and then closes StrictPeer.
+// noteStrict reports whether a process is a strict member of the cluster, and then closes StrictPeer. A dead node
+// may have raised its old directory alone, so it must not end the downgrade of the others.
 func (s *sockets) noteStrict(name string, who presence) bool {
 	e := s.endpoint
 	if !who.strict || !e.isPeer(name, who) || (s.cfg.Expelled != nil && s.cfg.Expelled(name)) {
 		return false
+	}
+	if s.cfg.MayBeDead != nil && s.cfg.MayBeDead(name) {
+		return true
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -148,3 +148,22 @@ func TestConnectionWithAStrictPeerWaitsUntilBothAreStrict(t *testing.T) {
 		}
 	}
 }
+
+func TestDeadNodeMakesNobodyStrict(t *testing.T) {
+	s := listen(t, func(cfg *Config) { cfg.MayBeDead = func(node string) bool { return node == "n1" } })
+	for _, e := range s.nodes {
+		s.introduce(e, 10)
+	}
+	s.nodes["n1"].SetStrict()
+	if err := s.nodes["n1"].Ask(t.Context(), "n2"); err != nil {
+		t.Fatal(err)
+	}
+	for _, way := range [][2]string{{"n1", "n2"}, {"n2", "n1"}} {
+		if _, err := s.dial(way[0], way[1], Raft, 200*time.Millisecond); err == nil {
+			t.Errorf("the dial from %s succeeds", way[0])
+		}
+	}
+	if wake.Closed(s.nodes["n2"].StrictPeer()) {
+		t.Error("n2 is asked to be strict")
+	}
+}

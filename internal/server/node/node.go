@@ -143,7 +143,7 @@ func (n *Node) openListener() (*link.Endpoint, error) {
 		Advertise: n.cfg.Network.Advertise, AdvertiseGossipPort: n.cfg.Network.AdvertiseGossipPort,
 		Resolve: n.book.Resolve, TLS: n.tls(), AcceptPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Faults: n.cfg.AllowFaults, Hold: true,
 		PlainClients: n.cfg.Network.AcceptPlain != "", NoForwarding: n.cfg.Network.NoForwarding,
-		Expelled: n.expelled, Budget: n.files,
+		Expelled: n.expelled, MayBeDead: n.mayBeDead, Budget: n.files,
 		Events: link.Events{
 			Refused: func(remote string, err error) {
 				n.cfg.Logger.Debug("connection refused", "remote", remote, "error", err)

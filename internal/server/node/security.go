@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
@@ -180,3 +181,12 @@ func (n *Node) audit(a rpc.Audited) {
 
 // expelled is catalog.Catalog.Expelled for a node that may not have its catalog yet.
 func (n *Node) expelled(name string) bool { return n.joined.Load() && n.catalog.Expelled(name) }
+
+// mayBeDead reports whether the catalog has a node as dead or removed, or is not loaded yet.
+func (n *Node) mayBeDead(name string) bool {
+	if !n.joined.Load() {
+		return true
+	}
+	known, _ := n.catalog.Topology().ByName(name)
+	return known.State == shard.Dead || n.catalog.Removed(name)
+}
