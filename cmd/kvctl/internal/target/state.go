@@ -66,7 +66,7 @@ func overHTTP(ctx context.Context, c localcluster.Cluster, name string) *kvpb.St
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), StatusTimeout)
 	defer cancel()
 	h, err := gateway.AskHealth(ctx, clusterstate.TLS(c), at)
-	if err != nil || !h.IsOf(name, cluster) {
+	if err != nil || !h.IsOf(name, cluster) || h.Ready { // a ready node serves gRPC, so kvctl cannot reach that port
 		return nil
 	}
 	return &kvpb.StatusResponse{Node: name, Cluster: h.Cluster, Reasons: h.Reasons, Problems: protocol.ToProblems(h.Problems), Self: &kvpb.Node{Name: name, Admin: at}}
