@@ -1,11 +1,10 @@
-package main
+package replay
 
 import (
 	"errors"
 	"math"
 	"strings"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
@@ -16,38 +15,37 @@ import (
 var operations = []struct {
 	op     logpb.Command_Op
 	weight int
-	since  clusterversion.Version // 0 if all releases with this check know it
 	// ofClient means that the command may have a request number and dependencies.
 	ofClient bool
 	fill     func(*leader, *logpb.Command)
 }{
-	{logpb.Command_OP_PUT, 20, 0, true, (*leader).keyCommand},
-	{logpb.Command_OP_DELETE, 6, 0, true, (*leader).keyCommand},
-	{logpb.Command_OP_INCREMENT, 10, 0, true, (*leader).keyCommand},
-	{logpb.Command_OP_SET_TTL, 4, 0, true, (*leader).keyCommand},
-	{logpb.Command_OP_REMOVE_TTL, 3, 0, true, (*leader).keyCommand},
-	{logpb.Command_OP_TRANSACT, 20, 0, true, (*leader).transact},
-	{logpb.Command_OP_DELETE_PREFIX, 2, 0, true, (*leader).deletePrefix},
-	{logpb.Command_OP_GRANT, 5, 0, true, (*leader).grant},
-	{logpb.Command_OP_KEEP_ALIVE, 4, 0, true, (*leader).keepAlive},
-	{logpb.Command_OP_REVOKE, 3, 0, true, func(l *leader, c *logpb.Command) { c.Lease = l.recent(l.leases) }},
-	{logpb.Command_OP_OPEN_SESSION, 3, 0, false, func(l *leader, c *logpb.Command) { c.Owner = l.owner() }},
-	{logpb.Command_OP_CLOSE_SESSION, 1, 0, false, func(l *leader, c *logpb.Command) { c.Session = l.recent(l.sessions) }},
-	{logpb.Command_OP_OPEN_TERM, 1, 0, false, func(*leader, *logpb.Command) {}},
-	{logpb.Command_OP_EXPIRE, 3, 0, false, func(l *leader, c *logpb.Command) { c.Lease, c.Renewals = l.recent(l.leases), l.rng.Uint64N(2) }},
-	{logpb.Command_OP_TRIM, 3, 0, false, func(l *leader, c *logpb.Command) { c.ExpectRevision = l.revision() }},
-	{logpb.Command_OP_SETTLE, 2, 0, false, func(l *leader, c *logpb.Command) { c.Deps = l.deps() }},
-	{logpb.Command_OP_SET_GATE, 2, 5, false, (*leader).setGate},
-	{logpb.Command_OP_IMPORT, 1, 5, false, (*leader).importKeys},
+	{logpb.Command_OP_PUT, 20, true, (*leader).keyCommand},
+	{logpb.Command_OP_DELETE, 6, true, (*leader).keyCommand},
+	{logpb.Command_OP_INCREMENT, 10, true, (*leader).keyCommand},
+	{logpb.Command_OP_SET_TTL, 4, true, (*leader).keyCommand},
+	{logpb.Command_OP_REMOVE_TTL, 3, true, (*leader).keyCommand},
+	{logpb.Command_OP_TRANSACT, 20, true, (*leader).transact},
+	{logpb.Command_OP_DELETE_PREFIX, 2, true, (*leader).deletePrefix},
+	{logpb.Command_OP_GRANT, 5, true, (*leader).grant},
+	{logpb.Command_OP_KEEP_ALIVE, 4, true, (*leader).keepAlive},
+	{logpb.Command_OP_REVOKE, 3, true, func(l *leader, c *logpb.Command) { c.Lease = l.recent(l.leases) }},
+	{logpb.Command_OP_OPEN_SESSION, 3, false, func(l *leader, c *logpb.Command) { c.Owner = l.owner() }},
+	{logpb.Command_OP_CLOSE_SESSION, 1, false, func(l *leader, c *logpb.Command) { c.Session = l.recent(l.sessions) }},
+	{logpb.Command_OP_OPEN_TERM, 1, false, func(*leader, *logpb.Command) {}},
+	{logpb.Command_OP_EXPIRE, 3, false, func(l *leader, c *logpb.Command) { c.Lease, c.Renewals = l.recent(l.leases), l.rng.Uint64N(2) }},
+	{logpb.Command_OP_TRIM, 3, false, func(l *leader, c *logpb.Command) { c.ExpectRevision = l.revision() }},
+	{logpb.Command_OP_SETTLE, 2, false, func(l *leader, c *logpb.Command) { c.Deps = l.deps() }},
+	{logpb.Command_OP_SET_GATE, 2, false, (*leader).setGate},
+	{logpb.Command_OP_IMPORT, 1, false, (*leader).importKeys},
 }
 
 // maxWeight is the highest weight in operations.
 const maxWeight = 20
 
-// command returns a random command that the cluster version allows.
+// command returns a random command.
 func (l *leader) command() *logpb.Command {
 	o := pick(l, operations...)
-	for l.rng.IntN(maxWeight) >= o.weight || l.version < o.since {
+	for l.rng.IntN(maxWeight) >= o.weight {
 		o = pick(l, operations...)
 	}
 	c := &logpb.Command{Op: o.op}
@@ -56,7 +54,7 @@ func (l *leader) command() *logpb.Command {
 		l.number(c)
 	}
 	if o.ofClient && l.oneIn(8) {
-		c.Deps, c.ManyGroups = l.deps(), l.version >= 5 && l.oneIn(2)
+		c.Deps, c.ManyGroups = l.deps(), l.oneIn(2)
 	}
 	return c
 }
@@ -134,8 +132,8 @@ func (l *leader) keyCommand(c *logpb.Command) {
 		c.Condition, c.ExpectRevision = logpb.Command_CONDITION_REVISION, l.revision()
 	case 2:
 		c.Condition = logpb.Command_CONDITION_ABSENT
-		c.Grant = c.Op == logpb.Command_OP_PUT && l.version >= 3 && l.oneIn(2)
-		c.Extendable = c.Grant && l.version >= 6
+		c.Grant = c.Op == logpb.Command_OP_PUT && l.oneIn(2)
+		c.Extendable = c.Grant
 	}
 }
 
@@ -159,7 +157,7 @@ func (l *leader) comparisons() (list []*logpb.Compare) {
 			Target:   logpb.Compare_TARGET_VALUE + logpb.Compare_Target(l.rng.Int32N(int32(logpb.Compare_TARGET_LEASE))),
 			Relation: logpb.Compare_RELATION_EQUAL + logpb.Compare_Relation(l.rng.Int32N(int32(logpb.Compare_RELATION_GREATER))),
 		}
-		if l.version >= 3 && l.oneIn(6) {
+		if l.oneIn(6) {
 			x.Target, x.Relation = logpb.Compare_TARGET_DELETED, logpb.Compare_RELATION_LESS
 		}
 		if x.Target == logpb.Compare_TARGET_VALUE {
@@ -180,11 +178,11 @@ func (l *leader) deletePrefix(c *logpb.Command) {
 }
 
 func (l *leader) grant(c *logpb.Command) {
-	c.TtlMs, c.Owner, c.Extendable = l.ttl(), l.owner(), l.version >= 6
+	c.TtlMs, c.Owner, c.Extendable = l.ttl(), l.owner(), true
 }
 
 func (l *leader) keepAlive(c *logpb.Command) {
-	c.Lease, c.Extendable = l.recent(l.leases), l.version >= 6
+	c.Lease, c.Extendable = l.recent(l.leases), true
 }
 
 // setGate mostly opens the gate, because a closed one rejects the other commands.

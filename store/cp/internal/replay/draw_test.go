@@ -1,19 +1,13 @@
-package main
+package replay
 
 import (
-	"bytes"
-	"encoding/gob"
 	"errors"
-	"fmt"
-	"maps"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
+	"testing"
 
 	"github.com/dialkv/dialkv/internal/backup"
-	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
@@ -25,57 +19,31 @@ const (
 	logLength  = 150 // calls of Machine.Apply
 )
 
-// drawFile writes the logs for a cluster version. They are the same in each run.
-func drawFile(file, clusterVersion string) error {
-	version, err := strconv.ParseUint(clusterVersion, 10, 32)
-	if err != nil {
-		return err
-	}
+// drawAll returns logs that a leader at the newest cluster version may propose. They are the same in each run.
+func drawAll(t *testing.T) []raftLog {
+	t.Helper()
 	scripts := slices.Repeat([]func(*leader){(*leader).proposeRandom}, randomLogs)
 	scripts = append(scripts, (*leader).fillLease, (*leader).exceedSizes, (*leader).readLargeValues, (*leader).fillSession)
 	var logs []raftLog
 	for seed, script := range scripts {
-		l := &leader{rng: rand.New(rand.NewPCG(uint64(seed), 0)), version: clusterversion.Version(version), term: 1}
+		l := &leader{rng: rand.New(rand.NewPCG(uint64(seed), 0)), term: 1}
 		err := withMachine(func(m *kvstate.Machine) error {
 			l.machine = m
 			script(l)
 			return l.err
 		})
 		if err != nil {
-			return fmt.Errorf("log %d: %w", seed, err)
+			t.Fatalf("log %d: %v", seed, err)
 		}
 		logs = append(logs, l.log)
 	}
-	if err := checkOperations(); err != nil {
-		return err
-	}
-	var encoded bytes.Buffer
-	if err := gob.NewEncoder(&encoded).Encode(logs); err != nil {
-		return err
-	}
-	return os.WriteFile(file, encoded.Bytes(), 0o644)
-}
-
-// checkOperations returns an error if the log has an operation that is never drawn.
-func checkOperations() error {
-	// A restore replaces the rows by those of a snapshot, and a get is only a step.
-	known := []logpb.Command_Op{logpb.Command_OP_UNSPECIFIED, logpb.Command_OP_RESTORE, logpb.Command_OP_GET}
-	for _, o := range operations {
-		known = append(known, o.op)
-	}
-	for _, number := range slices.Sorted(maps.Keys(logpb.Command_Op_name)) {
-		if op := logpb.Command_Op(number); !slices.Contains(known, op) {
-			return fmt.Errorf("%v is never drawn; add it to operations in store/cp/internal/replay/commands.go", op)
-		}
-	}
-	return nil
+	return logs
 }
 
 // leader writes one log. It applies the entries, so that later commands can name the sessions, leases and revisions
 // that exist.
 type leader struct {
 	rng     *rand.Rand
-	version clusterversion.Version
 	machine *kvstate.Machine
 	log     raftLog
 	err     error
@@ -97,9 +65,7 @@ func (l *leader) entry(commands ...*logpb.Command) raftgroup.Entry {
 	l.index++
 	l.clockMS += elapsed
 	batch := &logpb.Batch{Version: backup.Format, Commands: commands, LeaderMs: l.clockMS, ElapsedMs: elapsed, Term: l.term}
-	if l.version >= 7 {
-		batch.Budget = pick[uint64](l, 1, kvstate.EntryBudget)
-	}
+	batch.Budget = pick[uint64](l, 1, kvstate.EntryBudget)
 	return raftgroup.Entry{Index: l.index, Term: l.term, Proposed: true, Data: logcodec.Append(nil, batch)}
 }
 

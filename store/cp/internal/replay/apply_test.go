@@ -1,16 +1,13 @@
-package main
+package replay
 
 import (
-	"bufio"
-	"bytes"
 	"crypto/sha256"
-	"encoding/gob"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"os"
 	"slices"
+	"strings"
+	"testing"
 
 	"google.golang.org/protobuf/proto"
 
@@ -21,18 +18,8 @@ import (
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 )
 
-// A release is built with only this file of the package, so it must compile with all releases since 0.3.0.
-
 // raftLog has the entries of one group. Those of an element are applied together.
 type raftLog [][]raftgroup.Entry
-
-// exitOn prints err and exits, unless it is nil.
-func exitOn(err error) {
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "replay:", err)
-		os.Exit(1)
-	}
-}
 
 // withMachine calls use with an empty state machine in memory.
 func withMachine(use func(*kvstate.Machine) error) (err error) {
@@ -50,54 +37,78 @@ func withMachine(use func(*kvstate.Machine) error) (err error) {
 	return use(m)
 }
 
-// applyFile applies each log in a file to a state machine of its own, and prints the rows.
-func applyFile(file string) error {
-	encoded, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
-	var logs []raftLog
-	if err := gob.NewDecoder(bytes.NewReader(encoded)).Decode(&logs); err != nil {
-		return fmt.Errorf("%s: %w", file, err)
-	}
-	out := bufio.NewWriter(os.Stdout)
-	for n, log := range logs {
-		if err := withMachine(func(m *kvstate.Machine) error { return apply(out, m, n, log) }); err != nil {
-			return fmt.Errorf("log %d: %w", n, err)
-		}
-	}
-	return out.Flush()
+// change is the effect of one element of a log. Rows are compared after every element, because later commands
+// replace them.
+type change struct {
+	log     int
+	entries []raftgroup.Entry
+	// rows has a line for each row that has changed. The digests in testdata depend on its format.
+	rows string
 }
 
-// apply prints a line for each row that an element of log n changes. Rows are compared after every element, because
-// later commands replace them.
-func apply(out io.Writer, m *kvstate.Machine, n int, log raftLog) error {
-	var before map[string]string
-	for _, entries := range log {
-		if _, err := m.Apply(entries); err != nil {
-			return err
+// commands describes the commands of the entries.
+func (c change) commands() string {
+	var text strings.Builder
+	for _, entry := range c.entries {
+		for _, command := range batchOf(entry).Commands {
+			fmt.Fprintf(&text, "%.500s\n", command)
 		}
-		after, err := rowsOf(m)
-		if err != nil {
-			return err
-		}
-		changed := map[string]string{}
-		for key := range before {
-			if _, exists := after[key]; !exists {
-				changed[key] = "deleted"
-			}
-		}
-		for key, row := range after {
-			if old, existed := before[key]; !existed || old != row {
-				changed[key] = describe(key, row)
-			}
-		}
-		for _, key := range slices.Sorted(maps.Keys(changed)) {
-			fmt.Fprintf(out, "log %d, entry %d, row %+q: %s\n", n, entries[len(entries)-1].Index, key, changed[key])
-		}
-		before = after
 	}
-	return nil
+	return text.String()
+}
+
+func batchOf(entry raftgroup.Entry) *logpb.Batch {
+	batch := new(logpb.Batch)
+	_ = proto.Unmarshal(entry.Data, batch) // a state machine has applied it
+	return batch
+}
+
+// applyAll applies each log to a state machine of its own.
+func applyAll(t *testing.T, logs []raftLog) (changes []change) {
+	t.Helper()
+	for n, log := range logs {
+		err := withMachine(func(m *kvstate.Machine) error {
+			var before map[string]string
+			for _, entries := range log {
+				if _, err := m.Apply(entries); err != nil {
+					return err
+				}
+				after, err := rowsOf(m)
+				if err != nil {
+					return err
+				}
+				if rows := difference(before, after); rows != "" {
+					changes = append(changes, change{n, entries, rows})
+				}
+				before = after
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatalf("log %d: %v", n, err)
+		}
+	}
+	return changes
+}
+
+// difference returns a line for each row that has changed.
+func difference(before, after map[string]string) string {
+	changed := map[string]string{}
+	for key := range before {
+		if _, exists := after[key]; !exists {
+			changed[key] = "deleted"
+		}
+	}
+	for key, row := range after {
+		if old, existed := before[key]; !existed || old != row {
+			changed[key] = describe(key, row)
+		}
+	}
+	var text strings.Builder
+	for _, key := range slices.Sorted(maps.Keys(changed)) {
+		fmt.Fprintf(&text, "row %+q: %s\n", key, changed[key])
+	}
+	return text.String()
 }
 
 // The keys of the state's rows begin with an n and eight bytes for the generation. The next byte is the kind of the
@@ -125,7 +136,7 @@ func rowsOf(m *kvstate.Machine) (map[string]string, error) {
 const maxShown = 256
 
 // describe returns the text for a row. The messages of stored answers stand apart from the other bytes, so that the
-// check can accept a message that a release has reworded.
+// test can accept a message that a release has reworded.
 func describe(key, row string) string {
 	var answers logpb.Answers
 	if key[0] != answersKind || proto.Unmarshal([]byte(row), &answers) != nil {

@@ -1,4 +1,4 @@
-package main
+package replay
 
 import (
 	"bytes"
@@ -10,10 +10,10 @@ import (
 	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 )
 
-// shortSteps is the most steps that a transaction could have at cluster version 1.
-const shortSteps = 128
-
 // The logs of this file reach the limits that random commands do not. A command beyond a limit stores an error.
+
+// manySteps is enough for a transaction to reach a limit of sizes, and for a few dozen to fill a lease.
+const manySteps = 128
 
 // propose applies one command, and returns its revision.
 func (l *leader) propose(c *logpb.Command) uint64 {
@@ -42,9 +42,9 @@ func (l *leader) fillLease() {
 	const leaseKeys = 4096
 	lease := l.propose(&logpb.Command{Op: logpb.Command_OP_GRANT, TtlMs: 1000})
 	var commands []*logpb.Command
-	for first := 0; first <= leaseKeys; first += shortSteps {
+	for first := 0; first <= leaseKeys; first += manySteps {
 		c := txnOf()
-		for i := range shortSteps {
+		for i := range manySteps {
 			c.Txn.Then = append(c.Txn.Then, &logpb.Step{Op: logpb.Command_OP_PUT, Key: fmt.Sprint("k", first+i), Lease: lease})
 		}
 		commands = append(commands, c)
@@ -61,7 +61,7 @@ func (l *leader) exceedSizes() {
 	l.propose(&logpb.Command{Op: logpb.Command_OP_PUT, Key: "k", Value: make([]byte, store.MaxValue)})
 	get, setTTL := &logpb.Step{Op: logpb.Command_OP_GET, Key: "k"}, &logpb.Step{Op: logpb.Command_OP_SET_TTL, Key: "k", TtlMs: 1000}
 	l.proposeInSession(
-		txnOf(slices.Repeat([]*logpb.Step{get}, shortSteps+1)...),
+		txnOf(slices.Repeat([]*logpb.Step{get}, manySteps+1)...),
 		txnOf(slices.Repeat([]*logpb.Step{setTTL}, store.MaxRequest/store.MaxValue+1)...),
 	)
 }
@@ -76,7 +76,7 @@ func (l *leader) readLargeValues() {
 		{Op: logpb.Command_OP_PUT, Key: "k", Condition: logpb.Command_CONDITION_ABSENT},
 		{Op: logpb.Command_OP_PUT, Key: "k", Condition: logpb.Command_CONDITION_VALUE, ExpectValue: make([]byte, len(value))},
 	}
-	for _, gets := range []int{1, 5, shortSteps} {
+	for _, gets := range []int{1, 5, manySteps} {
 		commands = append(commands, txnOf(slices.Repeat([]*logpb.Step{get}, gets)...), txnOf(append(slices.Repeat([]*logpb.Step{get}, gets), add)...))
 	}
 	for relation := logpb.Compare_RELATION_EQUAL; relation <= logpb.Compare_RELATION_GREATER; relation++ {
