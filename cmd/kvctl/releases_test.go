@@ -108,6 +108,8 @@ func checkWrites(term terminal, nodes []string) {
 	}
 	term.prints("get visits/home --level quorum", fmt.Sprintln(4321+10000*len(nodes)))
 	term.prints("set show tags/1 --level quorum", "blue\ngreen\n"+strings.Join(nodes, "\n")+"\n")
+	lease, _, _ := strings.Cut(term.must("lease grant jobs 1h"), "\n") // its revisions have skipped to the clock
+	term.must("put jobs/leased v --lease " + lease)
 	siblings := parseRows(term.must("get drafts/1 --level quorum -o json"))[0]
 	term.must(fmt.Sprint("put drafts/1 merged --context ", siblings["context"]))
 	term.prints("get drafts/1 --level quorum", "merged\n")
