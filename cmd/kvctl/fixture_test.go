@@ -159,8 +159,11 @@ func matches(field string, got, want any) bool {
 		return true
 	case []any:
 		got, _ := got.([]any)
-		if field == "checkers" { // there may be new ones
+		switch field { // there may be new checkers, and new built-in challenges
+		case "checkers":
 			return containsAll(got, slices.DeleteFunc(slices.Clone(want), judgesTheRun))
+		case "challenges", "results":
+			return containsAll(got, want)
 		}
 		return slices.EqualFunc(got, want, func(g, w any) bool { return matches(field, g, w) })
 	case string:
