@@ -3,6 +3,7 @@
 package system
 
 import (
+	"context"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
 // These releases have no rolling upgrade to this one. Directories of 0.1.0 name their peers only in the catalog.
@@ -121,13 +123,15 @@ func (n *handNode) launch(t *testing.T, program string) {
 // awaitOutput repeats a command until its standard output contains says.
 func awaitOutput(t *testing.T, home, says, program string, args ...string) {
 	t.Helper()
-	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
-		out, err := commandAt(t, home, program, args...).Output()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	var out []byte
+	var err error
+	for range sleep.Ticks(ctx, 200*time.Millisecond) {
+		out, err = commandAt(t, home, program, args...).Output()
 		if strings.Contains(string(out), says) {
 			return
 		}
-		if time.Since(began) > 2*time.Minute {
-			t.Fatalf("%q never says %q: %v\n%s", args, says, err, out)
-		}
 	}
+	t.Fatalf("%q never says %q: %v\n%s", args, says, err, out)
 }
