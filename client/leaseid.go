@@ -14,9 +14,6 @@ import (
 const (
 	fullIDBase  = 1_000_000_000_000_000
 	idsPerShard = 1_000_000_000_000
-	// maxShards is the most groups that a keyspace can have. Higher numbers are the IDs of groups whose revisions
-	// have skipped to the clock: see internal/revision.
-	maxShards = 256
 )
 
 // fullLeaseID returns the full ID of a lease of the group. That is id if the keyspace has no other group.
@@ -30,7 +27,9 @@ func (c *Client) fullLeaseID(group store.GroupID, id uint64) uint64 {
 // fullID is the full ID of a lease.
 type fullID uint64
 
-func isFullID(n uint64) bool { return fullIDBase <= n && n < fullIDBase+maxShards*idsPerShard }
+// isFullID reports whether n names a group. Higher numbers are the IDs of groups whose revisions have skipped to the
+// clock: see internal/revision.
+func isFullID(n uint64) bool { return fullIDBase <= n && n < fullIDBase+shard.MaxGroups*idsPerShard }
 
 func (f fullID) shard() uint32 { return uint32((f - fullIDBase) / idsPerShard) }
 

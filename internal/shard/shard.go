@@ -32,6 +32,9 @@ type Node struct {
 // In reports whether the node is in a zone. No node is in the zone "".
 func (n Node) In(zone string) bool { return zone != "" && n.Zone == zone }
 
+// MaxGroups is the most groups that a keyspace can have.
+const MaxGroups = 256
+
 // Keyspace describes a keyspace and where its groups are.
 type Keyspace struct {
 	ID         uint64

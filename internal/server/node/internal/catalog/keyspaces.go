@@ -26,7 +26,6 @@ import (
 const (
 	maxReplicas     = 7
 	defaultReplicas = 5
-	maxGroups       = 256
 	idAttempts      = 8 // concurrent creations one may lose to before giving up
 )
 
@@ -139,8 +138,8 @@ func (s Spec) check() error {
 		})
 	case s.Replicas < 1 || s.Replicas > maxReplicas:
 		return invalid("%d replicas, it must be between 1 and %d", s.Replicas, maxReplicas)
-	case s.Groups < 1 || s.Groups > maxGroups:
-		return invalid("%d groups, it must be between 1 and %d", s.Groups, maxGroups)
+	case s.Groups < 1 || s.Groups > shard.MaxGroups:
+		return invalid("%d groups, it must be between 1 and %d", s.Groups, shard.MaxGroups)
 	}
 	return nil
 }
