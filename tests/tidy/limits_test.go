@@ -24,10 +24,10 @@ const (
 var statedLimits = map[string][]struct{ text, dir, names string }{
 	"README.md": {
 		{"Values are limited to #, keys to #,", "store", "MaxValue MaxKey"},
-		{"a keyspace to # groups", catalogDir, "maxGroups"},
+		{"a keyspace to # groups", "internal/shard", "MaxGroups"},
 	},
 	"docs/concepts.md": {
-		{"split into up to # **groups**", catalogDir, "maxGroups"},
+		{"split into up to # **groups**", "internal/shard", "MaxGroups"},
 		{"Members and fields are UTF-8 with at most #.", "store", "MaxField"},
 	},
 	"docs/guarantees.md": {
@@ -47,7 +47,7 @@ var statedLimits = map[string][]struct{ text, dir, names string }{
 	},
 	"docs/growing.md": {
 		{"# with `kvctl cluster start`", "internal/ops/localcluster", "MaxNodes"},
-		{"| groups per keyspace | # |", catalogDir, "maxGroups"},
+		{"| groups per keyspace | # |", "internal/shard", "MaxGroups"},
 		{"| replicas per group | # |", catalogDir, "maxReplicas"},
 		{"(metrics.md) | # per node |", nodeDir, "maxGroups"},
 		{"| node or keyspace name | # bytes |", "store", "MaxName"},
