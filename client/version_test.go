@@ -70,11 +70,14 @@ func TestClientWorksAsSoonAsTheClusterIsUpgraded(t *testing.T) {
 func TestClientKeepsTheHighestVersionThatItHasSeen(t *testing.T) {
 	world(t, store.CP, func(t *testing.T, w *cluster) {
 		c := w.open(nil)
-		for _, sent := range []clusterversion.Version{7, 6, 0} {
+		for _, sent := range []clusterversion.Version{7, 6} {
 			w.setVersion(sent, 0)
 			if got, err := c.Topology(t.Context()); err != nil || got.Version != 7 {
 				t.Errorf("after a node has sent version %d: %d, %v", sent, got.Version, err)
 			}
 		}
+		w.setVersion(0, 0) // as old nodes that were started by mistake
+		_, err := c.Topology(t.Context())
+		wantCode(t, err, store.Unsupported)
 	})
 }

@@ -252,7 +252,8 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 	if err != nil {
 		return health.Answered, err
 	}
-	if protocol.CheckVersion(t.Version) != nil {
+	foreign := known.Cluster != "" && t.Incarnation() != known.Incarnation() // such a node sends no version
+	if !foreign && protocol.CheckVersion(t.Version) != nil {
 		t.Version, err = confirmVersion(ctx, cc)
 		if err != nil {
 			return health.Answered, err
