@@ -109,5 +109,6 @@ func HoldQuery(q store.Query, next string, hold store.Hold) (store.Query, bool) 
 		return q, false
 	}
 	q.Page, q.Hold, q.LastPage = next, hold, false
+	q.Limit = max(q.Limit, 1) // a query without a limit is a get
 	return q, true
 }
