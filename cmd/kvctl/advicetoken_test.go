@@ -22,9 +22,9 @@ var credentialCases = []struct {
 	{hint: "a certificate, or Authorization: Bearer with a token of kvctl user token NAME"},
 	{authorization: "Basic TOKEN", hint: "Authorization: Bearer, and a token of kvctl user token NAME"},
 	{authorization: "Bearer alice.unknown", hint: "a new one: kvctl user token NAME"},
-	{ // The node's own hint is dropped, because the key looks like a name of the Go client.
+	{ // The key looks like a name of the Go client.
 		authorization: "Bearer TOKEN", key: "client.id",
-		hint: "a user who has this permission; see kvctl role grant", repair: "role grant alice orders/client.id read",
+		hint: "kvctl role grant alice orders/client.id read, run by an administrator", repair: "role grant alice orders/client.id read",
 	},
 }
 

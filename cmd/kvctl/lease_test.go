@@ -46,7 +46,7 @@ func TestKeyNeverJoinsTheLeaseOfAnotherGroup(t *testing.T) {
 		if said := kvctl(t, c, 0, "lease", "list", "services"); !strings.Contains(said, "\n"+mine+" ") {
 			t.Errorf("the list lacks %s:\n%s", mine, said)
 		}
-		kvctl(t, c, 3, "lease", "revoke", "services", "1999"+mine[4:])
+		kvctl(t, c, 3, "lease", "revoke", "services", "1255"+mine[4:])
 		kvctl(t, c, 2, "put", "services/{a}/k", "v", "--lease", mine[:4]+"000000000000")
 		kvctl(t, c, 0, "lease", "revoke", "services", mine)
 		kvctl(t, c, 3, "get", "services/{a}/k")

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/contract"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -38,7 +39,7 @@ type node struct {
 
 func (n *node) Topology() shard.Topology {
 	return shard.Topology{
-		Cluster: "00112233445566778899aabbccddeeff", Epoch: 1, Revision: 9, Node: "n1", Nodes: []shard.Node{{Name: "n1", Addr: "n1"}},
+		Cluster: "00112233445566778899aabbccddeeff", Epoch: 1, Revision: 9, Version: clusterversion.Newest, Node: "n1", Nodes: []shard.Node{{Name: "n1", Addr: "n1"}},
 		Keyspaces: []shard.Keyspace{{ID: 7, Name: "ks", Mode: store.CP, Groups: 2, Placement: [][]string{{"n1"}, {"n1"}}}},
 	}
 }
