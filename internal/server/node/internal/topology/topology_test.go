@@ -63,7 +63,7 @@ func TestRefreshAddsTheCatalogsKeyspaceAndItsLeader(t *testing.T) {
 	if k, _ := got.Keyspace(contract.CatalogName); got.Cluster != "cluster" || got.Epoch != 7 || !slices.Equal(k.Members(0), []string{"n1"}) {
 		t.Errorf("after Refresh: %+v", got)
 	}
-	if got.Version != 2 {
+	if got.Version != clusterversion.Oldest {
 		t.Errorf("the version is %d, want that of the directory while the catalog is behind it", got.Version)
 	}
 }
