@@ -110,6 +110,9 @@ linters:
         - fmt.Fprint
         - fmt.Fprintf
         - fmt.Fprintln
+        # These return the error that they are given.
+        - (*github.com/dialkv/dialkv/internal/hint.Hint).On
+        - (*github.com/dialkv/dialkv/client/internal/call.Operation).withMajorityHint
     errorlint:
       comparison: false # readers promise a bare io.EOF, and our own sentinels do not leave their package
     revive:
