@@ -90,9 +90,8 @@ func (j *janitor) expire(ctx context.Context, list []kvstate.Deadline, epoch uin
 	done := make([]<-chan outcome, len(list))
 	for i, d := range list {
 		command := &logpb.Command{Op: logpb.Command_OP_EXPIRE, Lease: d.Lease, Renewals: d.Renewals, Epoch: epoch}
-		if j.machine.Preload(ctx, command) == nil {
-			done[i] = j.proposer.enqueue(command)
-		}
+		_ = j.machine.Preload(ctx, command) // the state machine reads the remaining keys, and reports a damaged record
+		done[i] = j.proposer.enqueue(command)
 	}
 	for i, d := range list {
 		if !succeeds(ctx, done[i]) {
