@@ -16,7 +16,7 @@ const (
 type waiting struct {
 	mu    sync.Mutex
 	reads int
-	ended chan struct{} // closed when one of them ends; nil if nobody waits for that
+	ended chan struct{} // closed when a postponed read ends; nil while no caller of Crowded waits
 }
 
 // countWaiting counts a postponed read until end is called.

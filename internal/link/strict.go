@@ -16,7 +16,7 @@ import (
 // ask neither.
 const (
 	releaseQuestion = "release?" // from an acceptor that is not strict
-	strictQuestion  = "strict??" // from one that is
+	strictQuestion  = "strict??" // from a strict acceptor
 	releaseAnswer   = "current!"
 )
 

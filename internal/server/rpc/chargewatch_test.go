@@ -49,7 +49,8 @@ func awaitChange(ctx context.Context, kv kvpb.KVClient, shared bool) error {
 		stream, err := kv.Watch(ctx, all)
 		for err == nil {
 			var r *kvpb.WatchResponse
-			if r, err = stream.Recv(); len(r.GetEvents()) > 0 {
+			r, err = stream.Recv()
+			if len(r.GetEvents()) > 0 {
 				return nil
 			}
 			err = errorOf(err, r.GetError())
@@ -62,7 +63,8 @@ func awaitChange(ctx context.Context, kv kvpb.KVClient, shared bool) error {
 	}
 	for err == nil {
 		var r *kvpb.FeedResponse
-		if r, err = stream.Recv(); len(r.GetChanges()) > 0 && len(r.GetChanges()[0].GetEvents()) > 0 {
+		r, err = stream.Recv()
+		if len(r.GetChanges()) > 0 && len(r.GetChanges()[0].GetEvents()) > 0 {
 			return nil
 		}
 		err = errorOf(err, r.GetError())

@@ -195,7 +195,8 @@ func (s *source) sendEntries(frame *logpb.Entries) error {
 	}
 	writes, first, size := frame.Writes, 0, 0
 	for i, w := range writes {
-		if size += len(w); size > smallFrame && i > first {
+		size += len(w)
+		if size > smallFrame && i > first {
 			if err := emit(&logpb.Entries{Writes: writes[first:i], Continued: true}); err != nil {
 				return err
 			}

@@ -80,7 +80,8 @@ func (s *Service) Shorten(d token.Deps, marked bool) token.Deps {
 		d.Mark = token.Mark{Epoch: at.Epoch, Revision: min(d.Mark.Revision, at.Revision)}
 	}
 	_, settled := s.deps.progress()
-	if d.Entries = d.Entries.Beyond(settled); marked || !d.Mark.Empty() || isCrowded(d.Entries) {
+	d.Entries = d.Entries.Beyond(settled)
+	if marked || !d.Mark.Empty() || isCrowded(d.Entries) {
 		return s.withMark(d)
 	}
 	return d
